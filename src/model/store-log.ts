@@ -10,6 +10,8 @@ export interface StoreLog {
   readonly checkpoints: Float64Array
   /** Appends `checkpoints` to the log. */
   writeCheckpoints(): void
+  /** Appends the checkpoint of one slot. */
+  writeCheckpoint(slot: number): void
   /** The highest feature level that this process or an earlier one has used. */
   readonly featureLevel: number
   /** Ignores a level that is not higher. */

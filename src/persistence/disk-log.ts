@@ -173,6 +173,11 @@ export class DiskLog implements StoreLog {
     this.#collected()
   }
 
+  writeCheckpoint(slot: number): void {
+    this.#batch.checkpoint(slot, this.checkpoints[slot] as number)
+    this.#collected()
+  }
+
   raiseFeatureLevel(level: number): void {
     if (level <= this.featureLevel) return
     this.featureLevel = level

@@ -12,6 +12,7 @@
  *              u8 7 | rules for tags, as between members
  *              u8 8 | u8 feature level
  *              u8 9 | u48 memory limit of the store in bytes, at the start of a snapshot
+ *              u8 10 | u16 slot | u48 its checkpoint
  *
  * Records can be applied twice and late, because the newest entry of a key wins.
  */
@@ -35,6 +36,7 @@ export const RECORD_CHECKPOINTS = 6
 export const RECORD_TAG_RULES = 7
 export const RECORD_FEATURE_LEVEL = 8
 export const RECORD_MEMORY_LIMIT = 9
+export const RECORD_CHECKPOINT = 10
 
 const MAGIC = 'JDKDATA'
 const VERSION = 2
@@ -114,6 +116,10 @@ export class BatchWriter {
 
   dropped(entry: Entry): void {
     encodeEntry(this.#writer.u8(RECORD_DROPPED), entry, false)
+  }
+
+  checkpoint(slot: number, ms: number): void {
+    this.#writer.u8(RECORD_CHECKPOINT).u16(slot).u48(ms)
   }
 
   checkpoints(checkpoints: Float64Array): void {

@@ -38,6 +38,7 @@ import {
   isIntact,
   nextBatch,
   type Owner,
+  RECORD_CHECKPOINT,
   RECORD_CHECKPOINTS,
   RECORD_DELTA,
   RECORD_DROPPED,
@@ -341,7 +342,8 @@ export class Recovery {
       else if (type === RECORD_RULE) store.invalidate(decodeRule(reader), this.#nowMs)
       else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
-      else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader))
+      else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader), 0)
+      else if (type === RECORD_CHECKPOINT) this.#readCheckpoint(reader)
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
@@ -379,8 +381,13 @@ export class Recovery {
     if (this.#loads(slotOf(key, keyStart, keyEnd))) this.#store.drop(key, keyStart, keyEnd, entry)
   }
 
-  #noteCheckpoints(checkpoints: Float64Array): void {
-    if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints)
+  #readCheckpoint(reader: ByteReader): void {
+    const slot = reader.u16() % SLOT_COUNT
+    this.#noteCheckpoints([reader.u48()], slot)
+  }
+
+  #noteCheckpoints(checkpoints: ArrayLike<number>, firstSlot: number): void {
+    if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints, firstSlot)
   }
 
   /** `#handle` has the key. */

@@ -44,7 +44,7 @@ export interface LocalReplicaParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
-  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onPurged' | 'discardBelowWatermark'>
+  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onEvicted' | 'onPurged' | 'discardBelowWatermark'>
   readonly evictedKeys: Pick<EvictedKeys, 'add'>
 }
 
@@ -163,7 +163,7 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   dropped(entry: Entry, mayBeMissed: boolean): void {
-    const { store, table, replicaDropped } = this.#context
+    const { hybrid, store, table, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
@@ -173,6 +173,7 @@ export class LocalReplicas implements ReceiverEvents {
     this.#endRequest(entry)
     // The primary also removes entries that it has only seen in another copy, before their merge.
     if (!isSame || table.needsMerge(slot)) return
+    if (this.#found.isLive(hybrid.physicalMs())) this.#parts.watermarks.onEvicted(entry, slot)
     replicaDropped(this.#found)
     store.drop(key, keyStart, keyEnd, entry)
   }

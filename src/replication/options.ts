@@ -280,6 +280,8 @@ export const TABLE_RETRY_MS = 1000
 
 /** Period of checkpoints on disk. Higher: more entries are merged after all members restart. */
 export const CHECKPOINT_MS = 5000
+/** An eviction raises a checkpoint to a multiple of this. Lower: more failovers after a start. */
+export const CHECKPOINT_STEP_MS = 1000
 /**
  * How long checkpoints stay held after the last absent member has returned. Lower: a member that
  * connects slowly discards entries that only its disk has.

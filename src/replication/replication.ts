@@ -389,6 +389,7 @@ export class Replication {
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
+    if (evicted) this.#watermarks.onEvicted(entry, slot)
     if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
     const isPrimary = this.#table.isPrimary(slot)
     // Only a primary replaces an expired entry by a tombstone.

@@ -69,7 +69,12 @@ export class Scene {
     const replicas = new Replicas(context)
     const streams = new SlotStreams(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
-    const watermarks = { onDeposed: () => {}, onPurged: () => false, discardBelowWatermark: () => 0 }
+    const watermarks = {
+      onDeposed: () => {},
+      onEvicted: () => {},
+      onPurged: () => false,
+      discardBelowWatermark: () => 0,
+    }
     const evictedKeys = { add: () => {} }
     this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys })
     this.copyMerge = new CopyMerge(context, {

@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { FakeDisk } from '../persistence/fake-disk.ts'
+import { FakeDisk } from '../persistence/fake-disk.ts'
 import type { ClusterOptions, Instance } from '../support/cluster.ts'
 import { cluster, get } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
@@ -276,6 +276,21 @@ scenario('a value that was replaced and then evicted does not return from a disk
   scene.kill(b)
   scene.settle()
 })
+
+scenario(
+  'an earlier volume brings back no value whose replacement was evicted just before a power cut',
+  { node: FULL },
+  (scene, a, b, c) => {
+    scene.change()
+    const earlier = new FakeDisk(scene.run.clock, scene.disks.volumes.get(a)?.files)
+    scene.change()
+    scene.evict()
+    scene.run.clock.advance(SYNCED_MS)
+    scene.kill(a, b, c)
+    scene.disks.volumes.set(a, earlier)
+    scene.start(a, b, c)
+  },
+)
 
 scenario('the writes of a majority survive its power cut, although a minority still serves', {}, (scene, a, b, c) => {
   const { network, instances } = scene.run

@@ -23,7 +23,7 @@ import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { ClusterView } from '../../placement/index.ts'
-import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, RESTORED_MERGE_MS, VERSION_LAG_MS } from '../options.ts'
+import { CHECKPOINT_MS, CHECKPOINT_STEP_MS, HOLD_CHECKPOINT_MS, RESTORED_MERGE_MS, VERSION_LAG_MS } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 import type { WatermarkTable } from './watermark-table.ts'
@@ -124,6 +124,20 @@ export class Checkpoints {
   onPurged(slot: number, { ms }: Stamp): void {
     const { log } = this.#options.store
     if (log !== null && this.#table.isInSync(slot)) log.checkpoints[slot] = Math.max(this.#msOf(slot), ms)
+  }
+
+  /**
+   * This copy has evicted an entry. If the entry is above the checkpoint, another volume could
+   * bring back the value that it replaced, so the checkpoint rises at once. The copy is in sync
+   * until `inSyncMs`.
+   */
+  onEvicted(slot: number, { ms }: Stamp, inSyncMs: number): void {
+    const { log } = this.#options.store
+    if (log === null || ms < this.#msOf(slot) || !this.#table.isInSync(slot) || this.#held.has(slot)) return
+    // Slots with equal checkpoints share a failover.
+    const roundedMs = Math.ceil((ms + 1) / CHECKPOINT_STEP_MS) * CHECKPOINT_STEP_MS
+    log.checkpoints[slot] = Math.max(ms, Math.min(roundedMs, Math.floor(inSyncMs)))
+    log.writeCheckpoint(slot)
   }
 
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */

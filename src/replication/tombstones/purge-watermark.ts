@@ -125,6 +125,12 @@ export class PurgeWatermarks {
     return this.#context.watermarks.raise(slot, version)
   }
 
+  /** This copy or its primary has evicted an entry. */
+  onEvicted(version: Stamp, slot: number): void {
+    const { checkpoints, store } = this.#context
+    if (store.log !== null) checkpoints.onEvicted(slot, version, this.#inSyncMs(slot))
+  }
+
   /** Restored copies have seen the tombstones up to their checkpoints. */
   restore(): void {
     const { checkpoints, table } = this.#context
