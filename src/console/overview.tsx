@@ -85,11 +85,13 @@ function VerdictPanel({ level, title, text, checks, update }: Overview['verdict'
 function Forwarded({ share, crossZoneShare, hint }: Forwarding): JSX.Element {
   return (
     <Panel title="Forwarded requests" note="last minute">
-      <p>
-        <b>{percent(share)}</b> went to another member
-        {crossZoneShare > 0 && `, ${percent(crossZoneShare)} to another zone`}.
-      </p>
-      {hint !== null && <p class="dim">{hint}</p>}
+      <div class="pad">
+        <p>
+          <b>{percent(share)}</b> went to another member
+          {crossZoneShare > 0 && `, ${percent(crossZoneShare)} to another zone`}.
+        </p>
+        {hint !== null && <p class="dim">{hint}</p>}
+      </div>
     </Panel>
   )
 }

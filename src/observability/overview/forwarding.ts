@@ -33,7 +33,6 @@ export function forwardingOf(input: ForwardingInput): Forwarding | null {
 
 function adviceOf({ maxStaleMs, replicas, members }: ForwardingInput): string {
   if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
-  if (replicas + 1 < members)
-    return 'If all keys fit into each member, set replicas to all, so that each one can answer.'
+  if (replicas + 1 < members) return 'If all keys fit into each member, set replicas=all, so that each one can answer.'
   return 'Writes need the primary. The client for Node.js and clients for Redis Cluster send them there directly.'
 }
