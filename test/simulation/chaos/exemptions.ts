@@ -7,6 +7,7 @@
 import { AckMode } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions } from '../../../src/model/version.ts'
+import { sameTerm } from '../../../src/placement/index.ts'
 import { HOLD_CHECKPOINT_MS, REVIEW_MS, VERSION_LAG_MS } from '../../../src/replication/options.ts'
 import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
 import type { KeyHistory, Request, Write } from './history/history.ts'
@@ -143,6 +144,8 @@ export class Exemptions {
 
   /** The change is on the other side. */
   #elsewhere({ history, change, request, seen }: Lack): Exemption | null {
+    // A replica is on the side of the primary that it follows, even if it cannot reach it.
+    if (request.replicaTerm !== null && sameTerm(request.replicaTerm, change.write?.term ?? null)) return null
     if (request.ack !== AckMode.Local && this.#hasOneWriter(history.slot, change, seen)) return null
     // A member that was only paused asks the others before it answers, and a majority deposes it.
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }

@@ -480,8 +480,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
       },
     ],
-    file: 'stale-reads.test.ts',
-    test: 'the bound holds while links stall',
+    seed: 10,
   },
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',

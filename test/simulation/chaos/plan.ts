@@ -67,6 +67,8 @@ export interface Plan {
   readonly dividedMs: number
   /** Clients wait for elements of empty lists, so their members hear of all changes. */
   readonly blockingPops: boolean
+  /** The busy keys are read from every replica several times a second. */
+  readonly pollsReplicas: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
   /** Clients with transactions in one slot. A merge or a truncated volume could divide them. */
@@ -138,6 +140,8 @@ const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
 /** One of so many seeds has two zones. */
 const ZONE_SEEDS = 5
+/** One of so many seeds polls its replicas. In the others, idle streams stay quiet. */
+const POLL_SEEDS = 3
 /** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
 const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
 /** Short enough that an exile lasts longer than both. */
@@ -240,6 +244,7 @@ export function planOf(seed: number): Plan {
     dividedMs,
     blockingPops: often(0.25),
     partition: often(0.25) ? 'refuse' : 'serve',
+    pollsReplicas: seed % POLL_SEEDS === 1,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     pairs: PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),

@@ -7,6 +7,7 @@ import type { AckMode } from '../../../../src/cache/operation.ts'
 import { AT_VERSION, Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
+import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { type End, type Span, seconds, type Timeline } from '../timeline.ts'
 import type { Verdict } from '../verdict.ts'
@@ -19,6 +20,8 @@ export interface Request extends Span {
   readonly command: Command
   readonly ack: AckMode
   readonly maxStaleMs: number
+  /** For a read that a replica is known to have answered: the term that the replica follows. */
+  readonly replicaTerm: Term | null
   /** The previous command of its transaction. */
   readonly follows: Request | null
   /** The member that the client asked. */
@@ -42,6 +45,7 @@ export interface Response {
 export interface Write {
   readonly request: Request
   readonly instance: Instance
+  readonly term: Term | null
   /** No two writes of a key have the same time. */
   readonly atMs: number
   readonly version: Version
@@ -154,6 +158,7 @@ export class History {
         history.writes.push({
           request,
           instance,
+          term: replication.term(slot),
           atMs: Math.max(nowMs, (history.writes.at(-1)?.atMs ?? 0) + INSTANT_MS),
           version,
           content,

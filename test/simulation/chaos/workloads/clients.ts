@@ -8,10 +8,12 @@
  * not overwritten before it is read.
  */
 
+import { executeListStart } from '../../../../src/cache/execute/list-batch.ts'
 import { AckMode, type Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
 import { formatVersion } from '../../../../src/model/version.ts'
+import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { setOf } from '../../../support/operations.ts'
 import { type CheckParts, checkKey } from '../history/check.ts'
@@ -31,6 +33,7 @@ export const MAX_UNDER_WAY: number = WAITING_CLIENTS + TIMEOUT_MS / TIMER_MS
 const TYPES: readonly KeyType[] = ['counter', 'counter', 'list', 'hash']
 const ACKS: readonly AckMode[] = [AckMode.Local, AckMode.Local, AckMode.Replica, AckMode.Replica, AckMode.All]
 const STALE_LIMITS_MS = [50, 300, 2000]
+const POLL_MS = 300
 const BUSY_KEYS = 8
 /** Shares of all requests. */
 const NEW_KEY_SHARE = 0.15
@@ -94,6 +97,12 @@ export class Clients {
       })
     for (let client = 0; client < WAITING_CLIENTS; client++) loop()
     timer()
+    const poll = (): void =>
+      this.#after(POLL_MS, () => {
+        poll()
+        for (const instance of this.#cluster.instances.values()) instance.clock.run(() => this.#pollReplicas(instance))
+      })
+    if (this.#plan.pollsReplicas) poll()
   }
 
   /** Sends no more requests. Those in progress continue. */
@@ -132,6 +141,26 @@ export class Clients {
         this.#block(message, instance)
       next()
     })
+  }
+
+  /** Reads the busy keys in batches, which only a copy on this member answers. */
+  #pollReplicas(instance: Instance): void {
+    const { cache } = instance.node
+    const { replication } = instance.node.internals
+    for (const key of this.#busy) {
+      if (!instance.accepting || replication.isPrimary(key.slot)) continue
+      const { read } = COMMANDS[key.type]
+      // A copy that waits for its merge has entries of another side.
+      const term = replication.needsMerge(key.slot) ? null : replication.term(key.slot)
+      const message = { ...plain(key, read, AckMode.Local), maxStaleMs: this.#pick(STALE_LIMITS_MS) }
+      const answered = (_: number, outcome: Outcome): void =>
+        this.#finish(message, this.#record(message, instance, term), 'ok', 'acknowledged', [responseOf(key, outcome)])
+      const prepare = (operation: Operation, { code, flags, value, valueStart, valueEnd }: Operation): Operation =>
+        Object.assign(operation.reset(code), { flags })
+          .setKey(Buffer.from(key.key))
+          .setValue(value, valueStart, valueEnd)
+      executeListStart(cache, [read.operation(key.key, 0)], prepare, answered, message.maxStaleMs)
+    }
   }
 
   #readBack(key: KeyHistory, instance: Instance | undefined): void {
@@ -201,8 +230,7 @@ export class Clients {
     const execute = (respond: (error: CacheError | null) => void): void => {
       const operations = requests.map((request) => operationOf(message.key.key, request))
       const each = (_: number, outcome: Outcome): void => {
-        const reply = replyOf(message.key.type, outcome)
-        responses.push({ existed: outcome.existed, version: formatVersion(outcome), reply })
+        responses.push(responseOf(message.key, outcome))
       }
       since = cache.cluster.turnMs
       if (operations.length > 1) cache.transact(operations, each, respond)
@@ -253,7 +281,11 @@ export class Clients {
     )
   }
 
-  #record({ key, commands, ack, maxStaleMs }: Message, instance: Instance | undefined): Request[] {
+  #record(
+    { key, commands, ack, maxStaleMs }: Message,
+    instance: Instance | undefined,
+    replicaTerm: Term | null = null,
+  ): Request[] {
     const requests: Request[] = []
     for (const command of commands)
       requests.push({
@@ -261,6 +293,7 @@ export class Clients {
         command,
         ack: command.effect === 'read' ? AckMode.Local : ack,
         maxStaleMs,
+        replicaTerm,
         follows: requests.at(-1) ?? null,
         fromMs: this.#cluster.clock.now(),
         toMs: Number.POSITIVE_INFINITY,
@@ -341,6 +374,10 @@ export class Clients {
   #pick<T>(items: readonly T[]): T {
     return items[Math.floor(this.#random.next() * items.length)] as T
   }
+}
+
+function responseOf({ type }: KeyHistory, outcome: Outcome): Response {
+  return { existed: outcome.existed, version: formatVersion(outcome), reply: replyOf(type, outcome) }
 }
 
 function plain(key: KeyHistory, command: Command, ack: AckMode): Message {
