@@ -134,7 +134,7 @@ export class ClusterCache {
     operation.batch = 0
     let result: Outcome
     const save: OnOutcome = (_index, outcome) => {
-      result = outcome
+      result = copyOutcome(outcome)
     }
     this.transact([operation], save, (error) => {
       if (error === null) reportOutcome(result, done)

@@ -5,7 +5,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/model/slot.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import { DiskLog } from '../../../src/persistence/disk-log.ts'
+import { FakeDisk } from '../../persistence/fake-disk.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 
@@ -150,6 +153,23 @@ test('no operation of other members runs within a transaction', () => {
     Array.from({ length: 60 }, (_, i) => 2 * i + 2),
   )
   assert.is(slotOf(Buffer.from('{t}n')), slotOf(Buffer.from('t')))
+})
+
+test('a rename across slots that waits for the disk reports its own outcome', () => {
+  const cluster = new CacheCluster(['a'])
+  const cache = cluster.cache('a')
+  const { clock } = cluster
+  const { store } = cluster.member('a')
+  const recovered = { checkpoints: new Float64Array(SLOT_COUNT), featureLevel: 0, lastNumber: 0, kept: new Set([]) }
+  const owner = { clusterId: 'c', name: 'a' }
+  store.log = new DiskLog({ clock, disk: new FakeDisk(clock), logger: SILENT, owner, store, sync: 'always', recovered })
+  clock.advance(1000)
+  ask(cache, setOf('one', 'v'))
+  const renamed = ask(cache, operationOf(Op.Rename, 'one', 'two'))
+  const missing = ask(cache, operationOf(Op.Rename, 'one', 'three'))
+  assert.is(renamed.state, 'pending')
+  clock.advance(1000)
+  assert.equal([renamed.state, renamed.told?.written, missing.state], ['done', true, 'KEY_NOT_FOUND'])
 })
 
 test.run()
