@@ -11,6 +11,9 @@
  * The store keeps its limit and evicts by its policy. If it has no room, that may be due to entries
  * that a later record removes. So the files are read again for fewer slots at a time. If that does
  * not help either, the recovery fails: the next snapshot would lack the entries.
+ *
+ * Expired entries make room first, but a later delta may have extended the expiry of one. If a
+ * delta then finds no entry, the files are read again, and the time of each record decides.
  */
 
 import { CommandRunner } from '../collections/index.ts'
@@ -67,6 +70,9 @@ const SPARE_SHARE = 1 / 32
 const MIN_SPARE_BYTES = 1024 * 1024
 /** The fewest slots for which the files are read again. Lower: a refusal takes longer. */
 const MIN_SLOTS = SLOT_COUNT / 64
+const SWEEP_STEPS = 1024
+
+type StoreFigure = 'maxBytes' | 'allocatedBytes' | 'entries' | 'tombstones' | 'evictedTotal' | 'expiredTotal'
 
 /** What recovery needs of the store. */
 export interface RecoveredStore {
@@ -76,7 +82,8 @@ export interface RecoveredStore {
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   drop(key: Buffer, start: number, end: number, version: Entry): boolean
   dropSlot(slot: number, most: number): number
-  stats(): Readonly<Record<'maxBytes' | 'allocatedBytes' | 'entries' | 'tombstones' | 'evictedTotal', number>>
+  stats(): Readonly<Record<StoreFigure, number>>
+  sweep(nowMs: number, maxSteps: number, mayDrop: () => boolean): boolean
   setMaxMemory(bytes: number): void
   beginLoad(): void
   endLoad(): void
@@ -135,6 +142,13 @@ export class Recovery {
   #featureLevel = 0
   #mayHaveGap = false
   #nowMs = 0
+  /** A delta whose result has not expired found no entry. */
+  #missesEntry = false
+  /** The earliest version of a delta. No delta follows an entry that had expired by then. */
+  #firstDeltaMs = Number.POSITIVE_INFINITY
+  /** How far the logs have got, by their versions. Infinite while the present time decides. */
+  #logMs = Number.POSITIVE_INFINITY
+  #isInLog = false
   #records = 0
 
   constructor(store: RecoveredStore, clock: Clock) {
@@ -190,7 +204,11 @@ export class Recovery {
     const store = this.#store
     const { maxBytes } = store.stats()
     let slots = SLOT_COUNT
+    let usesLogTime = false
     while (this.#firstSlot < SLOT_COUNT) {
+      const { expiredTotal } = store.stats()
+      if (usesLogTime) this.#logMs = this.#firstDeltaMs
+      this.#missesEntry = false
       this.#endSlot = this.#firstSlot + slots
       this.#records = 0
       this.#isFull = false
@@ -200,7 +218,10 @@ export class Recovery {
       yield* readFiles()
       store.endLoad()
       if (!this.#isFull) {
-        this.#firstSlot = this.#endSlot
+        const mayHaveLost: boolean = !usesLogTime && this.#missesEntry && store.stats().expiredTotal > expiredTotal
+        usesLogTime ||= mayHaveLost
+        if (mayHaveLost) this.#dropSlots()
+        else this.#firstSlot = this.#endSlot
         continue
       }
       if (slots === MIN_SLOTS) throw tooLarge(maxBytes, this.#firstSlot)
@@ -221,6 +242,7 @@ export class Recovery {
     for (const [file, size] of sizes) {
       // A log may have lost its end, so changes can be missing before the next one.
       this.#mayHaveGap = generationOf(file) > snapshot
+      this.#isInLog = file.startsWith('log')
       yield* this.#read(disk, file, size, owner)
       if (file.startsWith('snapshot') && this.#damaged.size > 0) this.#checkpoints.fill(0)
     }
@@ -350,6 +372,8 @@ export class Recovery {
       else throw new MalformedError(`there is no record of type ${type}`)
     }
     this.#applyEntries()
+    // Removes none. While time passes, the store finds expired entries only if it is swept.
+    if (this.#logMs < this.#nowMs) while (store.sweep(this.#logMs, SWEEP_STEPS, () => false));
   }
 
   #readEntry(reader: ByteReader): void {
@@ -392,7 +416,9 @@ export class Recovery {
 
   /** `#handle` has the key. */
   #apply(entry: Entry, slot?: number): void {
-    const outcome = this.#store.apply(entry, this.#nowMs, slot, this.#handle)
+    if (this.#isInLog) this.#logMs = Math.max(this.#logMs, entry.ms)
+    const nowMs = Math.min(this.#nowMs, this.#logMs)
+    const outcome = this.#store.apply(entry, nowMs, slot, this.#handle)
     if (outcome === 'full') this.#isFull = true
     if (outcome !== 'stale') return
     const { key, keyStart, keyEnd } = entry
@@ -401,7 +427,7 @@ export class Recovery {
     // The log omits expiry and purges, and a later entry can have an earlier creation stamp.
     if (compareVersions(found, entry) >= 0) return
     this.#store.drop(key, keyStart, keyEnd, found)
-    if (this.#store.apply(entry, this.#nowMs, slot) === 'full') this.#isFull = true
+    if (this.#store.apply(entry, nowMs, slot) === 'full') this.#isFull = true
   }
 
   /** Without the version before it, the earlier one stays, as if the change had been lost. */
@@ -411,7 +437,12 @@ export class Recovery {
     const found = this.#found
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
-    if (!this.#loads(slot) || !this.#store.peek(key, keyStart, keyEnd, found, slot, this.#handle)) return
+    this.#firstDeltaMs = Math.min(this.#firstDeltaMs, entry.ms)
+    if (!this.#loads(slot)) return
+    if (!this.#store.peek(key, keyStart, keyEnd, found, slot, this.#handle)) {
+      this.#missesEntry ||= entry.isLive(this.#nowMs)
+      return
+    }
     if (compareEntries(found, entry) >= 0) return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands

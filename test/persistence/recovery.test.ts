@@ -1,7 +1,11 @@
 /** Recovery: random stores are loaded with random memory limits. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { createCollection, SetCommand, writeString } from '../../src/collections/index.ts'
+import { ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { Delta, MIN_DELTA_BYTES } from '../../src/model/delta.ts'
+import { Entry } from '../../src/model/entry.ts'
 import type { EvictionPolicy } from '../../src/store/store.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { rounds } from '../support/rounds.ts'
@@ -91,6 +95,35 @@ test('entries that were deleted before the stop need no room', async () => {
   assert.ok(before.stop())
   const { after } = await restart(before, 8 * MIB, 'noeviction')
   assert.is((after as Process).store.stats().entries, 100)
+})
+
+test('collections whose expiry was extended are loaded, also if expired entries have to make room', async () => {
+  const clock = new FakeClock()
+  const before = await Process.start(clock, new FakeDisk(clock), 'no', storeOf(8 * MIB, 'noeviction'))
+  const write = (entry: Entry, lifeMs: number, delta?: Delta): void => {
+    clock.advance(5)
+    const nowMs = clock.wallMs()
+    before.store.sweep(nowMs, 1000, () => true)
+    entry.setVersion(nowMs, 0, 'm').expiresAtMs = nowMs + lifeMs
+    assert.is(before.store.apply(entry, nowMs, undefined, undefined, delta), 'applied')
+  }
+  const items = new ByteWriter(512)
+  writeString(items, Buffer.alloc(2 * MIN_DELTA_BYTES))
+  const { kind, buffer, start, end } = createCollection(SetCommand.Add, items.toBuffer())
+  const value = Buffer.from(buffer.subarray(start, end))
+  const sessions = Array.from({ length: 300 }, (_, i) => new Entry().setKey(Buffer.from(`s${i}`)).setValue(value))
+  clock.advance(1000)
+  for (const [i, session] of sessions.entries()) {
+    if (i === 20) before.log.rewrite()
+    session.kind = kind
+    write(session, 10_000)
+    write(new Entry().setKey(Buffer.from(`k${i}`)).setValue(Buffer.alloc(50_000)), 200)
+  }
+  for (const session of sessions) write(session, 3_600_000, new Delta().set(session, NO_BYTES, 0, 0))
+  assert.ok(before.stop())
+  clock.advance(60_000)
+  const after = await Process.start(clock, new FakeDisk(clock, before.disk.files), 'no', storeOf(8 * MIB, 'noeviction'))
+  assert.is(sessions.filter(({ ms }, i) => after.versionOf(`s${i}`) !== ms).length, 0)
 })
 
 test.run()
