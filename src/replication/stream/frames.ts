@@ -89,7 +89,7 @@ const NO_ENTRY = new Entry()
 /** Collects the frames of one message. */
 export class FrameWriter {
   /** The frames, after room for the header. */
-  readonly #writer = new ByteWriter(16 * 1024)
+  readonly #writer = new ByteWriter()
   readonly #touches = new ByteWriter(1024)
   /** Apart from the other frames, so that these stay consecutive and are looked up together. */
   readonly #changes = new ByteWriter(1024)

@@ -6,7 +6,7 @@ const PAGE_BITS = 6
 const PAGE_SLOTS = 1 << PAGE_BITS
 
 export class SlotNumbers {
-  readonly #pages = new Map<number, Float64Array>()
+  readonly #pages = new Map<number, number[]>()
 
   get(slot: number): number {
     return this.#pages.get(slot >> PAGE_BITS)?.[slot % PAGE_SLOTS] ?? 0
@@ -16,7 +16,7 @@ export class SlotNumbers {
     let page = this.#pages.get(slot >> PAGE_BITS)
     if (page === undefined) {
       if (value === 0) return
-      page = new Float64Array(PAGE_SLOTS)
+      page = new Array<number>(PAGE_SLOTS).fill(0)
       this.#pages.set(slot >> PAGE_BITS, page)
     }
     page[slot % PAGE_SLOTS] = value
