@@ -13,6 +13,9 @@ import HashRing from 'hashring'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { DIGESTS_PER_NAME, MAX_SHARE } from './options.ts'
 
+/** The points of one name, from 0 to 2^32 - 1. */
+export type Hashes = readonly number[]
+
 export interface Ranges {
   /** By point, clockwise: an index into the names. */
   readonly nameOf: Uint16Array
@@ -23,17 +26,17 @@ export interface Ranges {
 /** A point is sorted as one number: its hash times this factor, plus the index of its name. */
 const NAME_FACTOR = 2 ** 16
 const MAX_CACHED_NAMES = 4096
-const hashesByName = new Map<string, readonly number[]>()
+const hashesByName = new Map<string, Hashes>()
 
-/** `names` must be sorted and not empty. O(n log n) for n names. */
-export function contiguousRanges(names: readonly string[]): Ranges {
-  const points = new Points(names)
+/** Takes the hashes of each name. Names must be sorted and not empty. O(n log n) for n names. */
+export function contiguousRanges(hashes: readonly Hashes[]): Ranges {
+  const points = new Points(hashes)
   points.balance()
   return points.ranges()
 }
 
 /** The hashes of a name do not depend on the other names. */
-function hashesOf(name: string): readonly number[] {
+export function hashesOf(name: string): Hashes {
   let hashes = hashesByName.get(name)
   if (hashes === undefined) {
     // hashring treats a trailing `:digits` as a port and removes the default one. A slash prevents
@@ -63,8 +66,7 @@ class Points {
   readonly #asFirst: Int32Array
   readonly #asSecond: Int32Array
 
-  constructor(names: readonly string[]) {
-    const hashes = names.map(hashesOf)
+  constructor(hashes: readonly Hashes[]) {
     const count = hashes.reduce((sum, { length }) => sum + length, 0)
     const sorted = new Float64Array(count)
     let end = 0
@@ -76,9 +78,9 @@ class Points {
     this.#previous = new Uint32Array(count)
     this.#length = new Uint16Array(count)
     this.#second = new Uint16Array(count)
-    this.#pointsOf = names.map(() => [])
-    this.#asFirst = new Int32Array(names.length)
-    this.#asSecond = new Int32Array(names.length)
+    this.#pointsOf = hashes.map(() => [])
+    this.#asFirst = new Int32Array(hashes.length)
+    this.#asSecond = new Int32Array(hashes.length)
     for (let point = 0; point < count; point++) {
       const hash = Math.floor((sorted[point] as number) / NAME_FACTOR)
       const name = (sorted[point] as number) - hash * NAME_FACTOR

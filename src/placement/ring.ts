@@ -1,14 +1,14 @@
 /**
  * The hash ring: the preference order of all members for each slot.
  *
- * The order of a slot is that of the names on the points after it (contiguous-slots.ts). Nothing is
- * computed before it is read: members that start together see many sets of names and use few. Most
- * callers read only the first names of a slot, so only those are kept.
+ * The order of a slot is that of the names on the points after it (contiguous-slots.ts). No order
+ * is computed before it is read: members that start together see many sets of names and use few.
+ * Most callers read only the first names of a slot, so only those are kept.
  *
  * Equal names and zones give an equal ring on every member. With zones, the order is spread over
  * them (zone-order.ts).
  */
-import { contiguousRanges, type Ranges } from './contiguous-slots.ts'
+import { contiguousRanges, type Hashes, hashesOf, type Ranges } from './contiguous-slots.ts'
 import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 
 /** Number of rings to cache. A member that returns needs the old ring again. */
@@ -20,11 +20,13 @@ const remembered = new Map<string, Ring>()
 export class Ring {
   /** Sorted. */
   readonly names: readonly string[]
+  readonly #hashes: readonly Hashes[]
   readonly #zones: ZoneNumbers
   #computed: Orders | null = null
 
   private constructor(names: readonly string[], zones: ZoneNumbers) {
     this.names = names
+    this.#hashes = names.map(hashesOf)
     this.#zones = zones
   }
 
@@ -76,13 +78,13 @@ export class Ring {
     return name < other
   }
 
-  /** Computes the ranges now, so that the first read does not. About 20 ms for 100 names. */
+  /** Computes the ranges now, so that the first read does not. */
   prepare(): void {
     this.pattern(0)
   }
 
   get #orders(): Orders {
-    this.#computed ??= new Orders(this.names, this.#zones)
+    this.#computed ??= new Orders(this.#hashes, this.#zones)
     return this.#computed
   }
 }
@@ -101,12 +103,12 @@ class Orders {
   #seenCount = 0
   readonly #isSeen: Uint8Array
 
-  constructor(names: readonly string[], zones: ZoneNumbers) {
-    this.ranges = contiguousRanges(names)
+  constructor(hashes: readonly Hashes[], zones: ZoneNumbers) {
+    this.ranges = contiguousRanges(hashes)
     this.#zoneRanks = zones === null ? null : new ZoneRanks(zones)
     this.#kept = new Int16Array(this.ranges.nameOf.length * KEPT_RANKS).fill(-1)
-    this.#order = new Int16Array(names.length)
-    this.#isSeen = new Uint8Array(names.length)
+    this.#order = new Int16Array(hashes.length)
+    this.#isSeen = new Uint8Array(hashes.length)
   }
 
   at(slot: number, rank: number): number {

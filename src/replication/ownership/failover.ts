@@ -340,16 +340,15 @@ export class Failover {
    * Members that include the `count` best candidates. Among those without a copy, only availability
    * and the preference order decide, so the first ones are enough.
    */
-  #rivals(round: Round, slot: number, count: number): Iterable<string> {
+  #rivals(round: Round, slot: number, count: number): readonly string[] {
     const view = this.#context.view()
-    const holders = round.holders.get(slot) ?? []
-    const rivals = [...holders]
+    const rivals = round.holders.get(slot)?.slice() ?? []
     for (let rank = 0; rank < view.ring.names.length && rivals.length < count; rank++) {
       const name = view.ring.at(slot, rank)
-      if (view.isAvailable(name) && !holders.includes(name) && round.responses.get(name)?.get(slot) !== undefined)
+      if (view.isAvailable(name) && !rivals.includes(name) && round.responses.get(name)?.get(slot) !== undefined)
         rivals.push(name)
     }
-    return rivals.length < count ? round.responses.keys() : rivals
+    return rivals.length < count ? [...round.responses.keys()] : rivals
   }
 
   #isBetter(slot: number, name: string, status: SlotStatus, bestName: string, best: SlotStatus): boolean {
