@@ -10,8 +10,8 @@ const WORDS = BITMAP_BYTES / 4
 /** Stands in place of the count if the bitmap follows. */
 const WHOLE_BITMAP = 0xffff
 /**
- * Shared by the sets that have never had a slot. Words are in a plain array, because a large cluster
- * creates sets all the time, and a typed array of this size is allocated outside the heap.
+ * Shared by the sets that have never had a slot. Words are in a plain array, because a large
+ * cluster creates sets all the time, and a typed array of this size is allocated outside the heap.
  */
 const NO_WORDS: number[] = Array.from({ length: WORDS }, () => 0)
 

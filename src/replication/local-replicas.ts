@@ -433,7 +433,7 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
-  /** The set of in-sync copies may have changed. The primaries that it concerns learn of it soon. */
+  /** The set of in-sync copies may have changed. The primaries concerned learn of it soon. */
   statusChanged(): void {
     for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
   }
