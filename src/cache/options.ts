@@ -26,6 +26,12 @@ export const MAX_FETCHING = 1000
  */
 export const CONFIRM_SHARE = 0.8
 
+/**
+ * Large requests that are on their way to one member. Further ones wait. Higher: more memory at
+ * both members. Lower: fewer large writes per second over long distances.
+ */
+export const SEND_WINDOW_BYTES = 2 * 1024 * 1024
+
 // Batches of forwarded operations.
 
 /** Longer operations are sent alone. Higher: they delay the others in their batch. */

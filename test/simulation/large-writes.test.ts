@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SEND_WINDOW_BYTES } from '../../src/cache/options.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { CONGESTED_BYTES, IN_SYNC_MS } from '../../src/replication/options.ts'
 import { cluster, type Instance, set } from '../support/cluster.ts'
@@ -31,7 +32,7 @@ function afterBurst() {
     }
     set(primary, small, 'v', () => seen.small++)
   })
-  return { run, primary, replica, seen }
+  return { run, primary, replica, seen, large }
 }
 
 test('a burst of large writes does not increase the backlog, and a small write passes them', () => {
@@ -49,6 +50,23 @@ test('large writes do not wait for a replica whose connection has closed', () =>
   run.kill(replica.name)
   run.runUntil(() => seen.large === WRITES, IN_SYNC_MS / 2, 'all writes')
   run.close()
+})
+
+test('forwarded large writes leave a few at a time, and all are answered if their primary crashes', () => {
+  for (const crashes of [false, true]) {
+    const { run, primary, replica, large } = afterBurst()
+    run.untilAgreed()
+    const forwarded = (): number => replica.node.stats().cache.forwardedTotal
+    const before = forwarded()
+    let answered = 0
+    replica.clock.run(() => {
+      for (let i = 0; i < WRITES; i++) set(replica, large, LARGE, () => answered++)
+    })
+    assert.is(forwarded() - before, Math.ceil(SEND_WINDOW_BYTES / LARGE.length))
+    if (crashes) run.kill(primary.name)
+    run.runUntil(() => answered === WRITES, 6000, 'all writes')
+    run.close()
+  }
 })
 
 test.run()

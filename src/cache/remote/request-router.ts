@@ -36,6 +36,7 @@ import {
   writeError,
 } from './operation-messages.ts'
 import { errorAfterFailure, operationRequest, peerRequest, type RemoteRequest, type Request } from './remote-request.ts'
+import { SendWindows } from './send-window.ts'
 
 interface Pending {
   readonly request: Request
@@ -65,6 +66,7 @@ export class RequestRouter {
   readonly #largeWrites: LargeWrites
   readonly #queued = new Map<number, Waiting>()
   readonly #replicaReads: ReplicaReads
+  readonly #windows: SendWindows
   readonly #counters: Counters
   readonly #wakeLater: () => void
   #queuedBytes = 0
@@ -86,6 +88,7 @@ export class RequestRouter {
     this.#executor = executor
     this.#largeWrites = largeWrites
     this.#counters = counters
+    this.#windows = new SendWindows(context.clock)
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.Operation, CallKind.Transaction]) {
       context.calls.handle(kind, (_from, body, respond) => {
@@ -222,6 +225,10 @@ export class RequestRouter {
       this.#enqueue(pending)
       return
     }
+    if (!this.#windows.enter(name, request.bytes, () => this.#attempt(pending))) {
+      request.timing?.enter('queue')
+      return
+    }
     request.timing?.forward(name)
     let left = true
     const sentMs = this.#context.hybrid.sentMs()
@@ -233,6 +240,8 @@ export class RequestRouter {
       if (left && request.writes) this.#replicaReads.written(request.slot)
       if (body !== null) this.#answered(pending, request, body)
       else this.#failed(pending, request, failure, name)
+      // Last, because a malformed response throws and is then reported as lost.
+      this.#windows.leave(name, request.bytes)
     })
     writer.recycle()
     if (!left) return

@@ -1,0 +1,52 @@
+/**
+ * Send window: limits the large requests that are on their way to one member.
+ *
+ * A request that was sent has several copies: in the queue of its stream, in gRPC, and at the
+ * primary, where it may wait. One that waits here has only the copy that counts as client memory.
+ * A long queue in a stream would also delay its keepalive pings until the connection is closed.
+ */
+import type { Clock } from '../../lib/clock.ts'
+import { LARGE_BYTES } from '../../store/index.ts'
+import { SEND_WINDOW_BYTES } from '../options.ts'
+
+interface Window {
+  /** Size of the requests without a response. */
+  bytes: number
+  readonly waiting: (() => void)[]
+}
+
+export class SendWindows {
+  /** By member, while it has a large request. */
+  readonly #windows = new Map<string, Window>()
+  readonly #clock: Clock
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /**
+   * Returns true if a request may be sent now. `leave` must then follow its response or failure.
+   * Otherwise `retry` is called when an earlier request has left.
+   */
+  enter(name: string, bytes: number, retry: () => void): boolean {
+    if (bytes < LARGE_BYTES) return true
+    const window = this.#windows.get(name) ?? { bytes: 0, waiting: [] }
+    this.#windows.set(name, window)
+    const hasRoom = window.bytes < SEND_WINDOW_BYTES
+    if (hasRoom) window.bytes += bytes
+    else window.waiting.push(retry)
+    return hasRoom
+  }
+
+  /** Takes effect at the end of the turn, because a retry may leave within its own call. */
+  leave(name: string, bytes: number): void {
+    if (bytes >= LARGE_BYTES) this.#clock.soon(() => this.#release(name, bytes))
+  }
+
+  #release(name: string, bytes: number): void {
+    const window = this.#windows.get(name) as Window
+    window.bytes -= bytes
+    while (window.bytes < SEND_WINDOW_BYTES && window.waiting.length > 0) window.waiting.shift()?.()
+    if (window.bytes === 0) this.#windows.delete(name)
+  }
+}
