@@ -674,8 +674,12 @@ export class SlabStore implements Store {
       return
     }
     this.clear()
+    // The limit may have been lowered since these entries were stored.
+    const limitBytes = this.#maxMemoryBytes
+    this.setMaxMemory(limitBytes + MAX_OVERDRAFT_BYTES)
     this.#evictor.begin(nowMs, 0)
     for (const { entry, mark } of kept) this.#putBack(entry, mark)
+    this.setMaxMemory(limitBytes)
   }
 
   /**

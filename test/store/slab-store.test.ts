@@ -399,4 +399,15 @@ test('a slot is removed in parts of the requested size, while entries are added'
   assert.is(store.stats().entries, 4)
 })
 
+test('a flush keeps later entries, however far the limit was lowered before', () => {
+  for (let limitBytes = 1; limitBytes < 2 ** 22; limitBytes *= 4) {
+    const options = { maxMemoryBytes: 2 ** 24, evictionPolicy: 'noeviction', tombstoneMs: 1000 } as const
+    const store = new SlabStore(options, new SeededRandom(1))
+    for (let i = 0; i < 100; i++) store.apply(new Entry().setKey(Buffer.from(`${i}`)).setVersion(i + 1, 0, 'a'), 100)
+    store.setMaxMemory(limitBytes)
+    store.invalidate({ scope: 'database', database: 0, ms: 98, counter: 0 }, 100)
+    assert.equal([store.stats().entries, store.stats().maxBytes], [2, limitBytes])
+  }
+})
+
 test.run()
