@@ -2,7 +2,8 @@
  * The format of the files on disk.
  *
  *     file     "JDKDATA" | u8 version | text cluster | text member | batches
- *     batch    u32 mark | u32 length | u32 CRC-32 of the records | records
+ *     batch    u32 mark | u32 length | u32 CRC-32 of the records | u32 CRC-32 of these three
+ *              | records
  *     record   u8 1 | entry, as between members
  *              u8 2 | entry without its value | stamp | text writer | u32 length | command
  *              u8 3 | invalidation rule, as between members
@@ -39,10 +40,11 @@ export const RECORD_MEMORY_LIMIT = 9
 export const RECORD_CHECKPOINT = 10
 
 const MAGIC = 'JDKDATA'
-const VERSION = 2
+const VERSION = 3
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
-export const BATCH_HEADER_BYTES = 12
+export const BATCH_HEADER_BYTES = 16
+const HEADER_CRC_AT = 12
 /** A batch of this size is written at once. */
 export const BATCH_BYTES = 256 * 1024
 
@@ -138,6 +140,7 @@ export class BatchWriter {
     batch.writeUInt32BE(BATCH_MARK, 0)
     batch.writeUInt32BE(this.bytes, 4)
     batch.writeUInt32BE(crc32(batch.subarray(BATCH_HEADER_BYTES)), 8)
+    batch.writeUInt32BE(crc32(batch.subarray(0, HEADER_CRC_AT)), HEADER_CRC_AT)
     return batch
   }
 
@@ -158,9 +161,11 @@ export function readCheckpoints(reader: ByteReader): Float64Array {
   return checkpoints
 }
 
-/** The length of the records of the batch at `buffer[at]`, or -1 if there is none. */
+/** The length of the records of the batch at `buffer[at]`, or -1 without an intact header. */
 export function batchBytes(buffer: Buffer, at: number): number {
-  return buffer.readUInt32BE(at) === BATCH_MARK ? buffer.readUInt32BE(at + 4) : -1
+  if (buffer.readUInt32BE(at) !== BATCH_MARK) return -1
+  const isIntact = crc32(buffer.subarray(at, at + HEADER_CRC_AT)) === buffer.readUInt32BE(at + HEADER_CRC_AT)
+  return isIntact ? buffer.readUInt32BE(at + 4) : -1
 }
 
 export function isIntact(buffer: Buffer, at: number, bytes: number): boolean {

@@ -2,8 +2,8 @@
  * Recovery: reads the files of an earlier process into the store.
  *
  * The last complete snapshot comes first, then the logs that were begun with it or later. A file
- * that was cut at any byte loses only what was not written completely. A damaged batch is skipped,
- * and the next one is found by its mark.
+ * that was cut at any byte loses only what was not written completely. A damaged batch is skipped.
+ * The next one is searched by its mark only after a damaged header: a value may look like a batch.
  *
  * If changes are missing elsewhere than at the end of a log, any earlier entry may have been
  * replaced or deleted. So only what follows a damaged part of a log, or a marked gap, is loaded.
@@ -108,6 +108,12 @@ export interface Recovered {
   readonly checkpoints: Float64Array
   /** The feature level that the files record. */
   readonly featureLevel: number
+}
+
+interface ReadBatches {
+  readonly end: number
+  readonly intactEnd: number
+  readonly isCut: boolean
 }
 
 /** Yields calls of the disk. The next step may begin when the call is done. */
@@ -271,8 +277,12 @@ export class Recovery {
       length += read
       const part = this.#buffer.subarray(0, length)
       const start = position === 0 ? checkHeader(part, file, owner) : 0
-      const { end, intactEnd } = this.#readBatches(part, start, size - position, file)
+      const { end, intactEnd, isCut } = this.#readBatches(part, start, size - position, file)
       if (intactEnd > 0) intactBytes = position + intactEnd
+      if (isCut) {
+        length = size - position - end
+        break
+      }
       part.copyWithin(0, end)
       position += end
       length -= end
@@ -313,14 +323,15 @@ export class Recovery {
   /**
    * `fileEnd`: where the file ends, counted from the start of `buffer`. Returns the position of the
    * first batch that is not complete yet, and the end of the last intact one, or else `start`.
+   * `isCut`: the file ends within that first batch.
    */
-  #readBatches(buffer: Buffer, start: number, fileEnd: number, file: string): { end: number; intactEnd: number } {
+  #readBatches(buffer: Buffer, start: number, fileEnd: number, file: string): ReadBatches {
     let [at, intactEnd] = [start, start]
     while (buffer.length - at >= BATCH_HEADER_BYTES) {
       const bytes = batchBytes(buffer, at)
       const end = at + BATCH_HEADER_BYTES + bytes
-      const isPossible = bytes >= 0 && bytes <= MAX_BATCH_BYTES && end <= fileEnd
-      if (isPossible && end > buffer.length) break
+      const isPossible = bytes >= 0 && bytes <= MAX_BATCH_BYTES
+      if (isPossible && end > buffer.length) return { end: at, intactEnd, isCut: end > fileEnd }
       if (isPossible && isIntact(buffer, at, bytes)) {
         if (this.#hasSkipped) this.#noteDamage(file)
         this.#readRecords(new ByteReader(buffer, at + BATCH_HEADER_BYTES, end))
@@ -328,13 +339,13 @@ export class Recovery {
         intactEnd = end
         continue
       }
-      const next = nextBatch(buffer, at + 1)
+      const next = isPossible ? end : nextBatch(buffer, at + 1)
       // The last bytes may be the start of a mark.
       const skipped = (next < 0 ? buffer.length - BATCH_HEADER_BYTES + 1 : next) - at
       this.#skip(file, skipped)
       at += skipped
     }
-    return { end: at, intactEnd }
+    return { end: at, intactEnd, isCut: false }
   }
 
   #skip(file: string, bytes: number): void {

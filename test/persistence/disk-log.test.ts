@@ -299,10 +299,10 @@ test('files of a later format are refused, and stay as they are', async () => {
   const clock = new FakeClock()
   const { disk } = await Process.start(clock, new FakeDisk(clock))
   clock.advance(1000)
-  disk.files.get('snapshot-1')?.bytes.writeUInt8(3, 'JDKDATA'.length)
+  disk.files.get('snapshot-1')?.bytes.writeUInt8(4, 'JDKDATA'.length)
   const later = new FakeDisk(clock, disk.files)
   const refusal = await Process.start(clock, later).catch((error: Error) => error.message)
-  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 3, not 2)')
+  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 4, not 3)')
   assert.equal([[...later.files.keys()], later.usedBytes], [[...disk.files.keys()], disk.usedBytes])
 })
 

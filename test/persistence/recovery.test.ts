@@ -6,6 +6,7 @@ import { ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Delta, MIN_DELTA_BYTES } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
+import { BatchWriter } from '../../src/persistence/records.ts'
 import type { EvictionPolicy } from '../../src/store/store.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { rounds } from '../support/rounds.ts'
@@ -124,6 +125,25 @@ test('collections whose expiry was extended are loaded, also if expired entries 
   clock.advance(60_000)
   const after = await Process.start(clock, new FakeDisk(clock, before.disk.files), 'no', storeOf(8 * MIB, 'noeviction'))
   assert.is(sessions.filter(({ ms }, i) => after.versionOf(`s${i}`) !== ms).length, 0)
+})
+
+test('a value that looks like a batch is not taken for one when a crash cuts its own batch', async () => {
+  const entryOf = (key: string, value: Buffer): Entry =>
+    new Entry().setKey(Buffer.from(key)).setValue(value).setVersion(1, 0, 'm')
+  const forged = new BatchWriter()
+  forged.entry(entryOf('forged', Buffer.from('v')))
+  const clock = new FakeClock()
+  const before = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
+  before.write('kept', 'v', 1)
+  clock.advance(1000)
+  before.store.apply(entryOf('cut', Buffer.concat([forged.finish(), Buffer.alloc(100, 1)])), 0)
+  clock.advance(1000)
+  const log = before.disk.files.get('log-1') as { bytes: Buffer }
+  log.bytes = log.bytes.subarray(0, -50)
+  const { store } = (await restart(before, 8 * MIB, 'noeviction')).after as Process
+  const has = (key: string): boolean => store.peek(Buffer.from(key), 0, key.length, new Entry())
+  assert.equal(['kept', 'forged', 'cut'].filter(has), ['kept'])
 })
 
 test.run()
