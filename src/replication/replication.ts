@@ -275,11 +275,14 @@ export class Replication {
     return this.#table.needsMerge(slot) || this.#evictedKeys.isPending(slot)
   }
 
-  /** Maximum age of this member's copy in ms. Infinite if it is not in sync, or while fenced. */
+  /**
+   * Maximum age of this member's copy in ms, at the start of this turn. A request that is executed
+   * now was sent before that. Infinite if the copy is not in sync, or while fenced.
+   */
   staleMs(slot: number): number {
     return this.#fence.isFenced
       ? Number.POSITIVE_INFINITY
-      : this.#localReplicas.staleMs(slot, this.#context.clock.now())
+      : this.#localReplicas.staleMs(slot, this.#context.clock.turn())
   }
 
   /** Lowers `staleMs` to the time of a round trip, as soon as the primary has responded. */
