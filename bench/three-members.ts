@@ -99,6 +99,9 @@ export async function measureMembers(
     await withThree({ ...AT_REPLICAS, replicas: 'all' }, async (three) => {
       await compare('HTTP GET at replicas, a copy on each member', http, three, one, 0.85)
       await compare('RESP GET at replicas, a copy on each member', respLoad('GET'), three, one, 0.85)
+      // Three busy processes on one core also pay for the switches between them.
+      const first = { ...three, asked: three.servers.slice(0, 1) }
+      await compare('the same, all connections to one member', respLoad('GET'), first, one, 0.85)
     })
   } finally {
     for (const server of started) await server.end()
