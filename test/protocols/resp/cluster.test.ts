@@ -265,6 +265,17 @@ test('CLUSTER OWNERS returns one byte for the owner of each slot, and the member
   assert.match(restarted.members, `${restarted.runId}`)
 })
 
+test('CLUSTER OWNERS tells apart the 100 members that the chart allows', async () => {
+  const topology = new FakeTopology()
+  const names = Array.from({ length: 100 }, (_, i) => (i === 0 ? 'fake' : `other-${i}`))
+  topology.members = names.map((name) => clusterMember(name))
+  topology.ranges = names.map((owner, slot) => ({ from: slot, to: slot, owner, minorityTerm: false, copies: [] }))
+  const { cluster } = await start(topology)
+  cluster.send('CLUSTER OWNERS\r\nPING\r\n')
+  const places = String.fromCharCode(...names.map((_, i) => i + 1)).padEnd(SLOT_COUNT, '\x00')
+  assert.ok((await cluster.readTo('+PONG\r\n')).startsWith(`*2\r\n$${SLOT_COUNT}\r\n${places}\r\n*100\r\n`))
+})
+
 test('CLUSTER COPIES has the slots of primaries and in-sync replicas, without members that stop', async () => {
   const topology = new FakeTopology()
   topology.members = [
