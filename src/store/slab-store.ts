@@ -475,11 +475,12 @@ export class SlabStore implements Store {
 
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
+    const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
     const more = this.#sweeper.sweep(nowMs, this.#agedMs(nowMs, this.#tombstoneMs), maxSteps, mayDrop)
     const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
-    this.#clearIfEmpty()
+    if (hadEntries) this.#clearIfEmpty()
     return more || makesRoom || hasTagRules || this.hasHiddenEntries
   }
 
