@@ -144,7 +144,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'const watermark = { ms: 0, counter: 0 }\n',
       },
     ],
-    seed: 10,
+    seed: 26,
   },
   'evicted-keys-not-merged': {
     consequence: 'a replaced value stays if a full minority has evicted its replacement',
@@ -167,7 +167,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'done(deletable)',
       },
     ],
-    seed: 32,
+    seed: 64,
   },
   'merge-taken-for-mirror': {
     consequence:
@@ -231,7 +231,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'this.#takeOver(round, slots, true)',
       },
     ],
-    seed: 10,
+    seed: 26,
   },
   'fence-ignored': {
     consequence: 'a member that was suspended answers with values that its successor has replaced',
@@ -263,7 +263,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 132,
+    seed: 91,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
@@ -343,7 +343,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'stampAt(token.ms, entry, this.#store.rules.highest, replaced)',
       },
     ],
-    seed: 241,
+    seed: 16,
   },
   'watch-without-prefix-rules': {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
@@ -442,7 +442,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 98,
+    seed: 236,
   },
   'silent-replica-not-replaced': {
     consequence: 'a broken link and a crash undo all writes since the link broke',
@@ -485,6 +485,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',
     rewrites: [{ file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] = nowMs', replace: '' }],
-    seed: 1,
+    seed: 3,
   },
 }
