@@ -100,7 +100,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 24,
+    file: 'declared-dead.test.ts',
+    test: 'a copy that has missed writes is not in sync when its member meets the primary again',
   },
   'eviction-ends-in-sync': {
     consequence: 'the copies of a full member are never in sync, so a rolling update stops',
