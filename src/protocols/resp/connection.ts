@@ -224,7 +224,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#dispatcher.unblock(FORCED)
     this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
-    this.#context.server.tracking.turnOff(this.session)
+    this.#stopMessages()
     this.#dropInput()
     this.#schedule()
   }
@@ -641,12 +641,17 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#dropInput()
     this.#reportMemory()
     this.sendReplies()
+    this.#stopMessages()
+    this.#context.left(this)
+  }
+
+  /** The client no longer counts as a subscriber, even if it keeps its side open. */
+  #stopMessages(): void {
     const { pubsub, trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)
     tracking.turnOff(this.session)
     for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)
     for (const pattern of this.session.patterns) pubsub.unsubscribePattern(pattern, this)
-    this.#context.left(this)
   }
 }
 

@@ -291,6 +291,16 @@ test('CLIENT KILL closes other connections immediately, and its own after the re
   await first.closed()
 })
 
+test('a subscriber whose connection the server has ended does not count, also if it keeps its side open', async () => {
+  const server = await start()
+  const [subscriber, other] = [await server.client(), await server.client()]
+  subscriber.socket.allowHalfOpen = true
+  await subscriber.ask('SUBSCRIBE c', '*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n')
+  subscriber.socket.write('QUIT\r\n')
+  await subscriber.expect('+OK\r\n')
+  await other.ask('PUBLISH c m', ':0\r\n')
+})
+
 test('HELLO changes the protocol for its own reply and all that follow', async () => {
   const client = await (await start()).client()
   await client.ask('GET a', '$-1\r\n')
