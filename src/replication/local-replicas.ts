@@ -469,12 +469,13 @@ export class LocalReplicas implements ReceiverEvents {
 
   /**
    * Maximum age of this member's copy in ms: it contains everything that its primary had written at
-   * that time. Infinite without an in-sync copy. The slot had no other primary within that time,
-   * except during a network partition.
+   * that time. Infinite without an in-sync copy, or if it may have entries that the primary lacks.
+   * The slot had no other primary within that time, except during a network partition.
    */
   staleMs(slot: number, nowMs: number): number {
     const { table } = this.#context
-    if (table.role(slot) !== Role.None || !table.isInSync(slot)) return Number.POSITIVE_INFINITY
+    if (table.role(slot) !== Role.None || !table.isInSync(slot) || table.needsMerge(slot))
+      return Number.POSITIVE_INFINITY
     return nowMs - (this.#streams.of(slot)?.upToDateAtMs ?? Number.NEGATIVE_INFINITY)
   }
 

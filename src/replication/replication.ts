@@ -33,6 +33,7 @@ import {
   CHANGE_REVIEW_MS,
   DELETE_COPY_AFTER_MS,
   FAST_TICKS_MS,
+  FULL_OWNER_MS,
   IN_SYNC_BEFORE_DELETE_MS,
   ISOLATED_MS,
   MERGE_MS,
@@ -652,8 +653,8 @@ export class Replication {
     }
   }
 
-  #expectMerge(): void {
-    this.#mergeUntilMs = this.#context.clock.now() + MERGE_MS
+  #expectMerge(inMs: number = 0): void {
+    this.#mergeUntilMs = Math.max(this.#mergeUntilMs, this.#context.clock.now() + inMs + MERGE_MS)
   }
 
   /** Members that cannot be heard may serve the slots of this one. */
@@ -685,9 +686,11 @@ export class Replication {
       message: (message) => {
         const refused = new Set<number>()
         const apply = (entry: Entry, slot: number, isMirror: boolean): void => {
-          const outcome = isMirror
-            ? this.#localReplicas.applyMirrored(entry, slot)
-            : this.#localReplicas.apply(entry, slot)
+          // If this primary has removed the expired entry, it must not report its end again.
+          const isOver =
+            this.#table.isPrimary(slot) && !entry.needsTombstone && entry.isExpired(this.#context.hybrid.physicalMs())
+          const outcome =
+            isMirror || isOver ? this.#localReplicas.applyMirrored(entry, slot) : this.#localReplicas.apply(entry, slot)
           if (outcome === 'full') refused.add(slot)
         }
         const number = readSnapshotMessage(message, apply, (slot) => {
@@ -697,10 +700,19 @@ export class Replication {
           this.#expectMerge()
           this.#context.checkpoints.keepHolding()
         })
+        if ([...refused].some((slot) => this.#table.isPrimary(slot))) this.#mergeRefused(link.peer)
         link.send(encodeSnapshotAck(number, refused))
       },
       closed: () => {},
     })
+  }
+
+  /** The member will send its entries again. Until then, a deletion of one needs a tombstone. */
+  #mergeRefused({ name }: PeerIdentity): void {
+    const { clock, logger } = this.#context
+    if (this.#mergeUntilMs <= clock.now() + MERGE_MS)
+      logger.warn({ peer: name }, 'no memory for entries that only another member has: they are missing for now')
+    this.#expectMerge(FULL_OWNER_MS)
   }
 
   // Changes of ownership.

@@ -5,7 +5,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Op } from '../../src/cache/operation.ts'
+import { ExpiryMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
@@ -83,6 +83,24 @@ test('a stopped and a crashed member cause resets, and later changes are reporte
   for (const instance of run.instances.values()) set(instance, `after-${instance.name}`, 'v', () => {})
   run.clock.advance(1000)
   assert.equal(events.toSorted(), ['after-jackdaw-0 set', 'after-jackdaw-1 set'])
+  run.close()
+})
+
+test('the end of an entry that expires during a failover is reported once', () => {
+  const run = cluster({ nodes: 3, seed: 1, replicas: 2, network: { maxDelayMs: 60 } })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(10_000)
+  const observer = run.instance('jackdaw-0')
+  const events = observe(observer)
+  run.clock.advance(1000)
+  for (let i = 0; i < 100; i++)
+    observer.node.cache.execute(setOf(`k${i}`, 'v', { expiry: ExpiryMode.In, expiryMs: 1000 }), () => {})
+  run.clock.advance(500)
+  run.kill('jackdaw-2')
+  run.clock.advance(20_000)
+  const expired = events.filter((event) => event.endsWith('expired'))
+  assert.equal([expired.length, new Set(expired).size], [100, 100])
   run.close()
 })
 

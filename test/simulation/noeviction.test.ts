@@ -146,7 +146,8 @@ for (const policy of ['noeviction', 'volatile-lru'] as const) {
   })
 }
 
-test('a replica keeps a newer entry while its primary is full, and merges it when memory is free', () => {
+/** A replica has the key `only`, for which its primary has had no memory for two minutes. */
+function refusedMerge() {
   const run = cluster({ nodes: 2, seed: 3, replicas: 1, node: { evictionPolicy: 'noeviction' } })
   const full = run.start('jackdaw-0', { maxMemoryBytes: 8 * MIB })
   const spacious = run.start('jackdaw-1')
@@ -173,10 +174,32 @@ test('a replica keeps a newer entry while its primary is full, and merges it whe
   run.clock.advance(120_000)
   assert.ok(has(spacious, only), 'the primary never had it')
   assert.not(has(full, only))
-  for (const key of keys.slice(1)) full.node.cache.execute(deleteOf(key), () => {})
-  run.clock.advance(150_000)
+  const makeRoom = (): void => {
+    for (const key of keys.slice(1)) full.node.cache.execute(deleteOf(key), () => {})
+    run.clock.advance(150_000)
+  }
+  return { run, full, spacious, only, makeRoom }
+}
+
+test('a replica keeps a newer entry while its primary is full, serves no reads of it, and merges it later', () => {
+  const { run, full, spacious, only, makeRoom } = refusedMerge()
+  assert.is(spacious.node.internals.replication.staleMs(slotOf(Buffer.from(only))), Number.POSITIVE_INFINITY)
+  makeRoom()
   assert.ok(has(full, only))
   run.close()
+})
+
+test('a key that is deleted between two attempts to merge it stays deleted', () => {
+  for (const afterMs of [0, 15_000]) {
+    const { run, full, only, makeRoom } = refusedMerge()
+    run.clock.advance(afterMs)
+    full.node.cache.execute(deleteOf(only), () => {})
+    makeRoom()
+    let found: unknown = 'no response'
+    get(full, only, (_error, value) => (found = value))
+    assert.is(found, undefined, `after ${afterMs} ms`)
+    run.close()
+  }
 })
 
 test.run()
