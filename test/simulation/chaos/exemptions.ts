@@ -276,7 +276,13 @@ export class Exemptions {
       other.atMs > change.atMs || this.#overruled(lack, { value: other, atMs: other.atMs }) !== null
     const isDiscarded = (other: Change): boolean =>
       this.#isDiscarded(history, other, seen) && (other === change || (other.atMs < missingMs && beats(other)))
-    return changes.all.some(isDiscarded) ? 'purged' : null
+    if (changes.all.some(isDiscarded)) return 'purged'
+    // The tombstone of a discarded entry beats a guess, as the entry would have.
+    const purges = (this.#timeline.purges[history.slot] ?? []).filter((purge) => purge.atMs <= missingMs)
+    const beatsGuess = (other: Change): boolean =>
+      purges.some(({ stampMs }) => stampMs >= (other.base.write?.version.ms ?? Number.POSITIVE_INFINITY)) &&
+      this.#overruled(lack, { value: other, atMs: other.atMs }) === 'guessed'
+    return changes.all.some(beatsGuess) ? 'guessed' : null
   }
 
   /** Whether the change was on the other side while a tombstone that is not older was purged. */
