@@ -14,8 +14,8 @@
  *
  * A settled member follows its wall clock while the wall clocks of most members agree with it. If
  * all machines change their time, it follows. If only one machine does, it does not. If most
- * members agree on another time, it takes that time. Without a majority, as with two members,
- * nothing changes.
+ * members agree on another time, it takes that time. If four or more members are divided into
+ * halves, the later half does. Otherwise nothing changes without a majority, as with two members.
  *
  * The median of an even number is the earlier one. An early clock keeps entries too long, and a
  * late one loses them. Callers pass all times.
@@ -160,7 +160,9 @@ export class ClusterTime {
     const clocks = peers.filter(({ settled }) => settled).map(({ clockOffsetMs }) => clockOffsetMs)
     const theirs = clocks.length === 0 ? this.#offsetMs : median(clocks)
     const awayMs = theirs - this.#offsetMs
-    if (Math.abs(awayMs) > AGREEMENT_MS && isMost(count(clocks, theirs, AGREEMENT_MS), members)) {
+    const agreeing = count(clocks, theirs, AGREEMENT_MS)
+    const isEarlierHalf = awayMs < 0 && agreeing > 1 && 2 * agreeing === members && clocks.length === known
+    if (Math.abs(awayMs) > AGREEMENT_MS && (isMost(agreeing, members) || isEarlierHalf)) {
       this.#offsetMs = theirs
       return { kind: 'yielded', byMs: awayMs }
     }

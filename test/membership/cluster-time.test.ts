@@ -241,6 +241,14 @@ test('a member whose time differs from most others uses their time', () => {
   assert.is(aheadMs(time), HOUR_MS)
 })
 
+test('of two halves with different times, the later one takes the time of the earlier one', () => {
+  for (const clock of [-HOUR_MS, HOUR_MS]) {
+    const time = settledAmong(3)
+    lookAt(time, { peers: [{}, { clock }, { clock }] })
+    assert.is(aheadMs(time), Math.min(0, clock))
+  }
+})
+
 test('a member keeps its time if most wall clocks agree with it, even if most members use another time', () => {
   const time = settledAmong(2)
   assert.is(
