@@ -110,7 +110,7 @@ export class Connection {
     if (database > 0) demands.push(['SELECT', String(database)])
     const commands = [...demands, ['INFO', 'server'], ['CONFIG', 'GET', 'proto-max-bulk-len'], NOTIFY_STOP]
     try {
-      const replies = await this.#ask(commands)
+      const replies = await this.ask(commands)
       for (const reply of replies.slice(0, demands.length)) if (reply instanceof ServerError) throw reply
       const [info, limit] = replies.slice(demands.length)
       const server = Buffer.isBuffer(info) ? parseInfo(info.toString())['server'] : undefined
@@ -121,7 +121,7 @@ export class Connection {
       if (runId === null && server !== undefined) this.#refuseCluster(server)
       this.defaultStaleMs = Number(server?.['max_stale_ms'] ?? 0)
       if (this.defaultStaleMs > 0 && !acceptsReplicas && this.#state !== 'closed') {
-        const [reply] = await this.#ask([['READWRITE']])
+        const [reply] = await this.ask([['READWRITE']])
         if (reply instanceof ServerError && maxStaleMs === 0) throw reply
       }
       if (this.#state === 'closed') throw new ConnectionLostError(this.address.text, 'was closed by the server')
@@ -132,8 +132,11 @@ export class Connection {
     }
   }
 
-  /** Sends commands of the greeting. */
-  #ask(commands: readonly string[][]): Promise<Reply[]> {
+  /**
+   * Sends reads that the client needs for itself, such as the greeting. They do not keep the
+   * process running, and fail after `connectTimeoutMs`.
+   */
+  ask(commands: readonly string[][]): Promise<Reply[]> {
     const { clock, connectTimeoutMs } = this.#settings
     const request = new Request({
       payload: encodeCommands(commands),

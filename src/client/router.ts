@@ -30,8 +30,7 @@ import {
 import { Lane } from './lane.ts'
 import type { Settings } from './options.ts'
 import { ReplicaChoice } from './replica-choice.ts'
-import { Request } from './request.ts'
-import { encodeCommands } from './resp.ts'
+import type { Request } from './request.ts'
 import { type Member, readSlotMap, type SlotMap } from './slot-map.ts'
 
 /** Counters since the start. */
@@ -278,8 +277,7 @@ export class Router implements ConnectionOwner {
   }
 
   #readMap(): void {
-    const { clock, connectTimeoutMs } = this.#settings
-    const now = clock.now()
+    const now = this.#settings.clock.now()
     if (now < this.#mapDueMs) return
     const connection = [this.#shared, ...this.#lanes.values()]
       .map((lane) => lane.connection)
@@ -289,16 +287,8 @@ export class Router implements ConnectionOwner {
     const usesCopies = this.#replicas.limitMs > 0
     const commands = usesCopies ? [OWNERS, COPIES] : [OWNERS]
     this.#mapDueMs = now + (usesCopies ? COPIES_AGE_MS : MAP_AGE_MS)
-    const request = new Request({
-      payload: encodeCommands(commands),
-      replies: commands.length,
-      effect: 'read',
-      clock,
-      timeoutMs: connectTimeoutMs,
-      background: true,
-    })
-    connection.send(request)
-    request.promise
+    connection
+      .ask(commands)
       .then(([owners, copies = []]) => {
         if (owners instanceof ServerError) throw owners
         this.#useMap(readSlotMap(owners))
