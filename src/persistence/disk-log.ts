@@ -16,7 +16,7 @@
  * outdated values. With `always`, no write is acknowledged after a gap, so the files stay valid.
  */
 
-import type { Timer } from '../lib/clock.ts'
+import { coalesced, type Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Delta } from '../model/delta.ts'
 import { MIN_DELTA_BYTES } from '../model/delta.ts'
@@ -106,7 +106,8 @@ export class DiskLog implements StoreLog {
   #unsyncedSinceMs: number | null = null
   /** In the order of their changes. */
   readonly #waiters = new Set<Waiter>()
-  #isWriteScheduled = false
+  /** The writes of one turn share a sync. */
+  readonly #proceedSoon: () => void
   #timer: Timer | null = null
   /** A new log and a snapshot. `running` ends with the snapshot. */
   #rewrite: 'none' | 'due' | 'running' = 'none'
@@ -127,6 +128,7 @@ export class DiskLog implements StoreLog {
   constructor(parts: DiskLogParts) {
     const { checkpoints, featureLevel, lastNumber, kept } = parts.recovered
     this.#parts = parts
+    this.#proceedSoon = coalesced(parts.clock, 'soon', () => this.#proceed())
     this.#folder = new LogFolder(parts.disk, parts.logger, kept)
     this.checkpoints = checkpoints
     this.featureLevel = featureLevel
@@ -210,13 +212,7 @@ export class DiskLog implements StoreLog {
     const timer = clock.after(timeoutMs, () => this.#answer(waiter, false))
     const waiter: Waiter = { changes: this.changes, timer, done }
     this.#waiters.add(waiter)
-    if (this.#isWriteScheduled) return
-    this.#isWriteScheduled = true
-    // The writes of one turn share a sync.
-    clock.soon(() => {
-      this.#isWriteScheduled = false
-      this.#proceed()
-    })
+    this.#proceedSoon()
   }
 
   /** For the snapshot: writes and syncs the changes so far. */
