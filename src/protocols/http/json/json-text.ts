@@ -36,7 +36,7 @@ export function valueAsJson(entry: Entry): Buffer {
   if (entry.kind === ValueKind.Json) return entry.valueBytes()
   const out = reused
   out.reset()
-  appendValue(out, entry)
+  appendStringValue(out, entry)
   if (out.capacity > MAX_KEPT_BYTES) reused = new ByteWriter()
   return out.view()
 }
@@ -93,11 +93,15 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
 /** Appends the value of an entry. */
 export function appendValue(out: ByteWriter, entry: Entry): void {
   const { value, valueStart, valueEnd } = entry
-  if (entry.kind === ValueKind.Json) {
-    out.raw(value, valueStart, valueEnd)
-  } else if (isPlainString(entry)) {
-    out.u8(QUOTE).raw(value, valueStart, valueEnd).u8(QUOTE)
-  } else if (isUtf8(entry.valueBytes())) {
+  if (entry.kind === ValueKind.Json) out.raw(value, valueStart, valueEnd)
+  else if (isPlainString(entry)) out.u8(QUOTE).raw(value, valueStart, valueEnd).u8(QUOTE)
+  else appendStringValue(out, entry)
+}
+
+/** Appends any value that is not JSON: escaped if it is UTF-8, otherwise in base64. */
+function appendStringValue(out: ByteWriter, entry: Entry): void {
+  const { value, valueStart, valueEnd } = entry
+  if (isUtf8(entry.valueBytes())) {
     appendString(out, value, valueStart, valueEnd)
   } else {
     out
