@@ -1,5 +1,6 @@
 /** Runs kubectl in the namespace of the test. */
 import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type CommandOptions, run } from './command.ts'
 
@@ -10,6 +11,7 @@ const MANIFEST = fileURLToPath(new URL('../../deploy.yaml', import.meta.url))
  * deletion only after minutes.
  */
 const GONE_SECONDS = 240
+const POLL_MS = 250
 
 /** The strictest Pod Security Standard. The chart must comply with it. */
 const PROFILE = 'pod-security.kubernetes.io/enforce=restricted'
@@ -79,7 +81,22 @@ export class Kube {
   }
 
   async uids(): Promise<readonly string[]> {
-    return Promise.all((await this.pods()).map((pod) => this.uid(pod)))
+    const output = 'jsonpath={.items[*].metadata.uid}'
+    return (await this.kubectl(['get', 'pods', '--selector', this.selector, '--output', output])).match(/\S+/g) ?? []
+  }
+
+  /**
+   * Deletes pods and waits until they are gone. `kubectl delete --wait` cannot do this: it waits
+   * for ever if a new pod takes the name just before its watch begins.
+   */
+  async deletePods(pods: readonly string[], ...options: string[]): Promise<void> {
+    const deleted = await Promise.all(pods.map((pod) => this.uid(pod)))
+    await this.kubectl(['delete', 'pod', ...pods, '--wait=false', ...options])
+    const giveUpAt = performance.now() + GONE_SECONDS * 1000
+    while ((await this.uids()).some((uid) => deleted.includes(uid))) {
+      if (performance.now() > giveUpAt) throw new Error(`${pods.join(', ')}: not gone after ${GONE_SECONDS} s`)
+      await sleep(POLL_MS)
+    }
   }
 
   async nodeOf(pod: string): Promise<string> {

@@ -11,22 +11,17 @@ export const allDeleted: Scenario = {
   long: true,
   async run({ kube, client, note }) {
     const pods = await kube.pods()
-    const before = await kube.uids()
     const logs = Promise.all(
       pods.map((pod) => kube.kubectl(['logs', '--follow', '--tail=0', pod], { timeoutMs: 200_000 })),
     )
     logs.catch(() => undefined)
     const startedAt = performance.now()
-    await kube.kubectl(['delete', 'pod', '--selector', kube.selector, '--wait', '--timeout=150s'], {
-      timeoutMs: 160_000,
-    })
+    await kube.deletePods(pods)
     await kube.settled(90)
     note(
       'seconds until all pods were replaced after all were deleted at once',
       ((performance.now() - startedAt) / 1000).toFixed(1),
     )
-    const stayed = (await kube.uids()).filter((uid) => before.includes(uid))
-    if (stayed.length > 0) throw new Error(`${stayed.length} pods were not replaced`)
     const missing = await countMissingKeys(client, 'after all pods were deleted')
     note('keys lost when all pods were deleted at once', `${missing} of ${KEY_COUNT}`)
     const said = (await logs).join('').match(/stopped: [^"]+/g) ?? []

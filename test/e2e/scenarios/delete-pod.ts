@@ -42,13 +42,11 @@ export const podDeleted: Scenario = {
 async function deleteInOrder({ kube, note }: Context, pod: string): Promise<void> {
   // A pod that has just returned does not accept slots yet.
   await converged(kube, 3, SETTLED_WITHIN_MS)
-  const uid = await kube.uid(pod)
   const log = kube.kubectl(['logs', '--follow', pod], { timeoutMs: 90_000 })
   // It is awaited below. Until then, its rejection must not count as unhandled.
   log.catch(() => undefined)
-  await kube.kubectl(['delete', 'pod', pod, '--wait', '--timeout=60s'], { timeoutMs: 65_000 })
+  await kube.deletePods([pod])
   await kube.settled(60)
-  if ((await kube.uid(pod)) === uid) throw new Error(`${pod} was not replaced`)
   note(`milliseconds between the start of the transfer by ${pod} and SIGTERM`, requireEarlyTransfer(pod, await log))
   await sleep(2_000)
 }

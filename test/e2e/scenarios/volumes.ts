@@ -18,7 +18,7 @@ function volumeValues(of: string, { storageClass }: Settings): string[] {
 }
 
 async function deleteAll(kube: Kube, ...options: string[]): Promise<void> {
-  await kube.kubectl(['delete', 'pod', '--selector', kube.selector, '--wait', '--timeout=120s', ...options], WAITING)
+  await kube.deletePods(await kube.pods(), ...options)
   await kube.settled(120)
 }
 
@@ -73,7 +73,7 @@ export const volumesAdded: Scenario = {
       await kube.kubectl(['delete', 'statefulset', kube.name, '--cascade=orphan'], WAITING)
       await release.beginUpgrade(volumeValues('persistence', settings))
       for (const pod of await kube.pods()) {
-        await kube.kubectl(['delete', 'pod', pod], WAITING)
+        await kube.deletePods([pod])
         for (const state of ['create', 'condition=Ready'])
           await kube.kubectl(['wait', `--for=${state}`, `pod/${pod}`, '--timeout=120s'], WAITING)
       }
