@@ -8,7 +8,7 @@
  * not affect the others. `nextAbove` returns a stamp above a given one without moving the clock.
  */
 import type { Clock } from '../lib/clock.ts'
-import { MAX_COUNTER, type Stamp } from './version.ts'
+import { compareStamps, MAX_COUNTER, type Stamp } from './version.ts'
 
 /** How far stamps of other members can move this clock ahead of physical time, in ms. */
 export const MAX_LEAD_MS = 500
@@ -18,6 +18,8 @@ export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
 export class HybridClock {
   /** The largest measured difference to the clock of another member. */
   skewMs: number = MAX_LEAD_MS
+  /** How far this clock is ahead of a member that keeps an earlier time. Usually 0. */
+  aheadMs = 0
   /** Whether the clock was compared with those of other members. */
   settled = false
   readonly #clock: Clock
@@ -27,11 +29,13 @@ export class HybridClock {
   readonly #maxLeadMs: number
   #ms = 0
   #counter = 0
+  #raisedCounter: number
 
   constructor(clock: Clock, maxLeadMs: number = MAX_LEAD_MS) {
     this.#clock = clock
     this.#offsetMs = clock.wallMs() - clock.now()
     this.#maxLeadMs = maxLeadMs
+    this.#raisedCounter = clock.wallMs() & MAX_COUNTER
   }
 
   /** Milliseconds since 1970 by this clock. Expiry is compared with it. */
@@ -105,8 +109,8 @@ export class HybridClock {
     this.#advance()
     target.ms = this.#ms
     target.counter = this.#counter
-    raiseAbove(target, floor)
-    if (replaced !== null) raiseAbove(target, replaced)
+    this.#raise(target, floor)
+    if (replaced !== null) this.#raise(target, replaced)
   }
 
   /** Writes the stamp `ms`, or the next one above `floor` and `replaced`. */
@@ -123,6 +127,18 @@ export class HybridClock {
     if (stamp.ms > this.physicalMs() + this.#maxLeadMs) return
     this.#ms = stamp.ms
     this.#counter = stamp.counter
+  }
+
+  /**
+   * Like `raiseAbove`, for a floor that the clock does not follow. The next stamp after it would be
+   * the same each time, and name two values of a key if the first one is lost. So the counter comes
+   * from a sequence, which begins elsewhere in each process.
+   */
+  #raise(stamp: { ms: number; counter: number }, floor: Stamp): void {
+    if (compareStamps(stamp, floor) > 0) return
+    this.#raisedCounter = (this.#raisedCounter + 1) & MAX_COUNTER
+    stamp.ms = this.#raisedCounter > floor.counter ? floor.ms : floor.ms + 1
+    stamp.counter = this.#raisedCounter
   }
 
   #advance(): void {

@@ -78,7 +78,9 @@ export class ClockSync {
     if (this.settled) {
       // Without a majority, as with two members, another member can keep an earlier time.
       const behind = peers.filter((peer) => peer.settled && peer.clockOffsetMs < own.offsetMs - AGREEMENT_MS)
-      history.record(nowMs, Math.min(own.offsetMs, ...behind.map((peer) => peer.clockOffsetMs)))
+      const earliestMs = Math.min(own.offsetMs, ...behind.map((peer) => peer.clockOffsetMs))
+      history.record(nowMs, earliestMs)
+      hybrid.aheadMs = own.offsetMs - earliestMs
     }
     if (change !== null) this.#log(change)
   }

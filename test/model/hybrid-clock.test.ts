@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HybridClock, MAX_LEAD_MS } from '../../src/model/hybrid-clock.ts'
-import { compareStamps, MAX_COUNTER, type Stamp } from '../../src/model/version.ts'
+import { compareStamps, formatStamp, MAX_COUNTER, type Stamp, ZERO_STAMP } from '../../src/model/version.ts'
 import { EPOCH_MS, FakeClock, HostClock } from '../support/fake-clock.ts'
 
 const test = suite('hybrid clock')
@@ -118,6 +118,22 @@ test('nextAbove for a stamp beyond the limit does not move the clock', () => {
   assert.equal(hybrid.nextAbove({ ms: hour.ms, counter: MAX_COUNTER }), { ms: hour.ms + 1, counter: 0 })
   clock.advance(1)
   assert.equal(hybrid.next(), { ms: EPOCH_MS + 1, counter: 0 })
+})
+
+test('stamps above one beyond the limit differ, also after a restart, and stay close to it', () => {
+  const { clock, hybrid } = started()
+  const hour = { ms: EPOCH_MS + 3_600_000, counter: 9 }
+  clock.advance(5000)
+  const stamps = [hybrid, new HybridClock(clock)].flatMap((process) =>
+    Array.from({ length: 1000 }, (_, i) => {
+      const stamp = { ms: 0, counter: 0 }
+      process.stamp(stamp, i % 2 === 0 ? hour : ZERO_STAMP, i % 2 === 0 ? null : hour)
+      below(hour, stamp)
+      assert.ok(stamp.ms <= hour.ms + 1)
+      return formatStamp(stamp)
+    }),
+  )
+  assert.is(new Set(stamps).size, stamps.length)
 })
 
 test('the limit is configurable', () => {

@@ -73,6 +73,20 @@ class Scene {
     this.run.clock.advance(SYNCED_MS)
   }
 
+  /** The members meet after each has chosen its own time. Without a majority, they keep it. */
+  startApart(offsetsMs: readonly number[]): void {
+    const { network } = this.run
+    const hosts = this.names.map((name, i) => {
+      this.run.setWallOffset(name, offsetsMs[i] as number)
+      return this.run.start(name).host
+    })
+    for (const from of hosts) for (const to of hosts) if (from !== to) network.cut(from, to)
+    this.run.clock.advance(LONG_MS)
+    network.joinAll()
+    this.settle()
+    this.run.clock.advance(LONG_MS)
+  }
+
   kill(...names: string[]): void {
     for (const name of names) this.run.kill(name)
   }
@@ -237,6 +251,20 @@ for (const isLate of [false, true]) {
     },
   )
 }
+
+scenario('the volume of a member that was an hour ahead does not win against newer ones', {}, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.startApart([3_600_000, 60_000, 0])
+  for (const { checkpoints } of scene.disks.logs.values())
+    assert.ok(Math.max(...checkpoints) <= scene.run.instance(c).node.cache.nowMs, 'a checkpoint is in the future')
+  scene.kill(a)
+  scene.run.setWallOffset(a, 0)
+  scene.settle()
+  scene.change()
+  scene.age()
+  scene.kill(b, c)
+  scene.start(a, b, c)
+})
 
 scenario('a member that has missed two restarts of the others brings no deleted key back', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)

@@ -178,10 +178,12 @@ export class Checkpoints {
     }
     if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return
     this.#writtenMs = nowMs
-    const ownMs = hybrid.physicalMs()
+    // A checkpoint in the future would win against later ones.
+    const earliestMs = hybrid.physicalMs() - hybrid.aheadMs
     for (const slot of table.inSyncSet()) {
+      const currentMs = table.isPrimary(slot) ? earliestMs : Math.min(earliestMs, streams.position(slot).ms)
       // A write from a slower clock arrives later than its version says.
-      const completeMs = Math.floor((table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - VERSION_LAG_MS)
+      const completeMs = Math.floor(currentMs - VERSION_LAG_MS)
       const heldMs = this.#held.get(slot)
       // All held slots use the highest watermark, because each checkpoint needs its own failover.
       const purgedMs = watermarks.of(slot).ms > (heldMs ?? 0) ? Math.min(watermarks.highestMs, completeMs) : 0
