@@ -25,6 +25,8 @@ interface Case {
   readonly majority?: Write
   /** Later than the write of the majority. */
   readonly minority: Write
+  /** Of the majority, later than the write of the minority. */
+  readonly last?: Write
   /** The value after the merge, or the size of a set. */
   readonly left: string | number | undefined
 }
@@ -75,6 +77,7 @@ const WITH_A_COPY: Record<string, Case> = {
   'a change of the minority alone stays': { before: addHundred, minority: addOne, left: 101 },
   'a new key of the minority alone stays': { minority: increment('1'), left: '1' },
   'the later SET wins': { before: set('old'), majority: set('new'), minority: set('newer'), left: 'newer' },
+  'a later SET that has expired': { minority: set('old'), last: setBriefly, left: undefined },
   'a DEL beats a change': { before: set('1'), majority: increment('1'), minority: remove, left: undefined },
 }
 
@@ -135,7 +138,7 @@ function check(
   run.clock.advance(20_000)
   const [alone, ...others] = [...run.instances.values()] as [Instance, Instance, Instance]
   const tag = tagOf(alone, hasCopy)
-  const writeAll = (instance: Instance, step: 'before' | 'majority' | 'minority'): void => {
+  const writeAll = (instance: Instance, step: Exclude<keyof Case, 'left'>): void => {
     for (const [name, { [step]: operations }] of Object.entries(cases))
       if (operations !== undefined) write(run, instance, operations(tag + name))
   }
@@ -150,6 +153,8 @@ function check(
   writeAll(others[0], 'majority')
   run.clock.advance(betweenMs)
   writeAll(alone, 'minority')
+  run.clock.advance(1000)
+  writeAll(others[0], 'last')
   run.clock.advance(2000)
   run.network.joinAll()
   run.platform.failed(alone.name, false)

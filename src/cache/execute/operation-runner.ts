@@ -626,7 +626,8 @@ export class OperationRunner {
     const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
     setCreation(entry, basis, replaced, this.state.nowMs, isBehind)
     // Another copy may have an older value that lasts longer.
-    entry.needsTombstone = entry.expiresAtMs !== NEVER && this.#ownership.mayBeBehind(slot)
+    entry.needsTombstone =
+      entry.expiresAtMs !== NEVER && (this.#ownership.mayMerge || this.#ownership.mayBeBehind(slot))
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

@@ -3,9 +3,9 @@
  *
  * An entry that expires usually leaves nothing. But it may have replaced a value with a longer time
  * to live, or a deletion (`needsTombstone`, which the store sets and which is sent with the entry).
- * A primary that may lack writes of the slot always assumes that. A copy that missed the entry
- * still has the older value and would return it. The primary therefore replaces the expired entry
- * by a tombstone.
+ * A primary assumes that while another member may have writes that it lacks. A copy that missed the
+ * entry still has the older value and would return it. The primary therefore replaces the expired
+ * entry by a tombstone.
  *
  * The version of the tombstone follows from the entry alone: the next stamp, without a writer. It
  * has the creation stamp of the entry. So it does not replace later writes, and two primaries
