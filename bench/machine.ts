@@ -9,6 +9,7 @@ import { join } from 'node:path'
 export const HOST = '127.0.0.1'
 export const SERVER_CORE = 0
 const LOAD_CORE = 1
+export const BOTH_CORES: string = `${SERVER_CORE},${LOAD_CORE}`
 
 interface ProgramRow {
   /** Debian package. */

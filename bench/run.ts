@@ -4,9 +4,9 @@
  * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, members, cluster and patience. `--quick`
- * runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section
- * of a page is written only by a run that has measured all of it.
+ * resp, http, memory, store, persistence, wait, placement, members, large, cluster and patience.
+ * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
+ * A section of a page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCluster, measurePatience } from './cluster/index.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
+import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import { MAX_MEMORY_MIB, measureLongestWait } from './longest-wait.ts'
 import {
@@ -91,6 +92,8 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     const { installed, notes } = installedRivals('go', 'redis-server')
     return measureMembers(plan, installed.has('go') ? await goServer() : null, installed.has('redis-server'), notes)
   },
+
+  large: measureLargeValues,
 
   async cluster(plan) {
     return hasNetwork() ? measureCluster(plan.quick) : null

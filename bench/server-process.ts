@@ -16,6 +16,8 @@ export interface ServerPlan {
   readonly port: number
   /** The HTTP port, if the server has one in addition to `port`. */
   readonly httpPort?: number
+  /** For `taskset`. Default: the core for servers. */
+  readonly cores?: string | undefined
   /** Additional condition for a started server. */
   readonly ready?: () => Promise<boolean>
 }
@@ -43,7 +45,7 @@ export class ServerProcess {
     this.port = plan.port
     this.httpPort = plan.httpPort
     // taskset is replaced by the program that it starts, so the process is the server itself.
-    this.#child = new Child('taskset', ['--cpu-list', String(SERVER_CORE), plan.command, ...plan.args])
+    this.#child = new Child('taskset', ['--cpu-list', plan.cores ?? String(SERVER_CORE), plan.command, ...plan.args])
   }
 
   static async start(plan: ServerPlan): Promise<ServerProcess> {
@@ -67,8 +69,17 @@ export class ServerProcess {
   }
 
   residentBytes(): number {
+    return this.#statusBytes('VmRSS')
+  }
+
+  /** The highest resident memory since the start. */
+  peakBytes(): number {
+    return this.#statusBytes('VmHWM')
+  }
+
+  #statusBytes(field: string): number {
     const status = readFileSync(`/proc/${this.#child.pid}/status`, 'utf8')
-    return Number(/^VmRSS:\s*(\d+) kB$/m.exec(status)?.[1]) * KIB
+    return Number(new RegExp(`^${field}:\\s*(\\d+) kB$`, 'm').exec(status)?.[1]) * KIB
   }
 
   /** Returns the resident memory after it has been constant for `quietMs`, or after one minute. */

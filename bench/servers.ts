@@ -40,25 +40,39 @@ export function jackdaw(
   }
 }
 
-/** The members of a cluster, all on the same core. Their `port` is that of RESP. */
-export async function jackdawMembers(count: number, flags: Flags): Promise<ServerProcess[]> {
+/**
+ * The members of a cluster, by default all on the same core. Their `port` is that of RESP.
+ * `isPersistent`: each has a data directory.
+ */
+export async function jackdawMembers(
+  count: number,
+  flags: Flags,
+  { cores, isPersistent = false }: { readonly cores?: string; readonly isPersistent?: boolean } = {},
+): Promise<ServerProcess[]> {
   const ports = await freePorts(4 * count)
   const gossip = ports.splice(0, count)
   const seeds = gossip.map((port, i) => `jackdaw-${i}=${HOST}:${port}`).join(',')
   return Promise.all(
-    gossip.map((port, i) =>
-      startMember('resp', ports.splice(0, 3) as MemberPorts, {
+    gossip.map((port, i) => {
+      const given = {
         name: `jackdaw-${i}`,
         seeds,
         'gossip-port': port,
         'max-memory-bytes': `${MAX_MEMORY_MIB}MiB`,
+        ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
         ...flags,
-      }),
-    ),
+      }
+      return startMember('resp', ports.splice(0, 3) as MemberPorts, given, cores)
+    }),
   )
 }
 
-function startMember(client: 'resp' | 'http', [http, resp, admin]: MemberPorts, given: Flags): Promise<ServerProcess> {
+function startMember(
+  client: 'resp' | 'http',
+  [http, resp, admin]: MemberPorts,
+  given: Flags,
+  cores?: string,
+): Promise<ServerProcess> {
   const flags = {
     name: 'jackdaw-0',
     host: HOST,
@@ -80,6 +94,7 @@ function startMember(client: 'resp' | 'http', [http, resp, admin]: MemberPorts, 
     args: [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
     port: client === 'resp' ? resp : http,
     httpPort: http,
+    cores,
     ready: () => answersOk(`http://${HOST}:${admin}/readyz`),
   })
 }
