@@ -35,7 +35,7 @@ export class BufferPool {
     if (buffer.length < MIN_POOLED_BYTES || buffer.length > MAX_IDLE_BYTES) return
     this.#idle.push(buffer)
     this.#idleBytes += buffer.length
-    while (this.#idleBytes > MAX_IDLE_BYTES) this.#remove(0)
+    while (this.#idleBytes > MAX_IDLE_BYTES) garbage.discard(this.#remove(0).buffer)
   }
 
   #remove(index: number): Buffer {

@@ -10,9 +10,14 @@
  * such collections, the whole heap is collected. Small values fill the heap fast enough for V8's
  * own collections to come first.
  *
+ * A buffer that was in use for some time has left the young generation, and only a collection of
+ * the whole heap would find it. That stops the process for tens of milliseconds. The last user of
+ * such a buffer therefore calls `discard`, which frees its memory without a collection.
+ *
  * Node needs the flag `--expose-gc` for this (scripts/node-flags.ts).
  */
 import { getHeapStatistics } from 'node:v8'
+import { isMarkedAsUntransferable } from 'node:worker_threads'
 
 /** Reported bytes between two measurements, which take a few microseconds each. */
 const MEASURE_BYTES = 256 * 1024
@@ -27,6 +32,8 @@ export interface Heap {
   /** `bufferBytes` is the memory outside the heap, including garbage. */
   measure(): { readonly heapBytes: number; readonly bufferBytes: number }
   collect(type: 'minor' | 'major'): void
+  /** Frees the memory after the running code has returned. Its views are empty from then on. */
+  free(buffer: ArrayBuffer): void
 }
 
 /** The heap of this process. `storeBytes` returns the size of the store, which is no garbage. */
@@ -37,7 +44,13 @@ export function processHeap(storeBytes: () => number): Heap {
       return { heapBytes: used_heap_size, bufferBytes: external_memory - storeBytes() }
     },
     collect: (type) => globalThis.gc?.({ type }),
+    free: (buffer) => process.nextTick(detach, buffer),
   }
+}
+
+/** Node marks the memory that it shares among buffers. */
+function detach(buffer: ArrayBuffer): void {
+  if (!buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
 }
 
 export class GarbageLimit {
@@ -50,7 +63,7 @@ export class GarbageLimit {
   #youngBaseBytes = Number.POSITIVE_INFINITY
   #oldBaseBytes = Number.POSITIVE_INFINITY
 
-  /** Reports have no effect before this call. */
+  /** The other methods have no effect before this call. */
   watch(heap: Heap): void {
     this.#heap = heap
   }
@@ -61,6 +74,11 @@ export class GarbageLimit {
     if (this.#reportedBytes < MEASURE_BYTES) return
     this.#reportedBytes = 0
     if (this.#heap !== null) this.#limit(this.#heap)
+  }
+
+  /** Nothing may use the buffer or any view of it after the running code has returned. */
+  discard(buffer: ArrayBufferLike): void {
+    this.#heap?.free(buffer as ArrayBuffer)
   }
 
   #limit(heap: Heap): void {

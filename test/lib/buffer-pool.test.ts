@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BufferPool, MIN_POOLED_BYTES } from '../../src/lib/buffer-pool.ts'
+import { areFreed, freeDiscardedBuffers } from '../support/freed-buffers.ts'
 
 const test = suite('buffer pool')
 
@@ -43,6 +44,17 @@ test('a buffer over that limit does not displace the others', () => {
   pool.release(kept)
   pool.release(pool.take(17 * MIB))
   assert.ok(pool.take(MIB) === kept)
+})
+
+test('a buffer that the pool gives up is freed without a collection', async () => {
+  freeDiscardedBuffers()
+  const pool = new BufferPool()
+  const released = Array.from({ length: 20 }, () => pool.take(MIB))
+  for (const buffer of released) pool.release(buffer)
+  assert.equal(
+    await areFreed(released),
+    released.map((_, i) => i < 4),
+  )
 })
 
 test.run()

@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GarbageLimit, type Heap, processHeap } from '../../src/lib/garbage.ts'
+import { areFreed } from '../support/freed-buffers.ts'
 
 const test = suite('garbage limit')
 
@@ -29,6 +30,8 @@ class FakeHeap implements Heap {
     this.youngBytes = 0
     if (type === 'major') this.oldBytes = 0
   }
+
+  free(): void {}
 
   /** Reports 1000 messages of 1 MiB, each of which leaves this garbage. */
   run(youngBytes: number, oldBytes: number): this {
@@ -69,6 +72,15 @@ test('the memory of the store does not count as growth', () => {
   const before = heap.measure().bufferBytes
   segments.push(new ArrayBuffer(256 * MIB))
   assert.ok(Math.abs(heap.measure().bufferBytes - before) < 64 * MIB)
+})
+
+test('a discarded buffer is freed after the running code, unless Node shares it', async () => {
+  const limit = new GarbageLimit()
+  limit.watch(processHeap(() => 0))
+  const [own, shared] = [Buffer.alloc(MIB), Buffer.allocUnsafe(10)]
+  for (const { buffer } of [own, own, shared]) limit.discard(buffer)
+  assert.is(own.length, MIB)
+  assert.equal(await areFreed([own, shared]), [true, false])
 })
 
 test.run()

@@ -8,6 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
+import { garbage } from '../../lib/garbage.ts'
 
 export const UNIT_BYTES = 8
 export const PAGE_UNITS: number = 4096 / UNIT_BYTES
@@ -73,6 +74,7 @@ export class Segments {
     this.takenUnits -= (words.length >>> 1) - units
     this.#buffers.delete(words.buffer)
     this.#provide(segment, units).set(words.subarray(0, 2 * units))
+    garbage.discard(words.buffer)
   }
 
   /** The address of the only block of the scratch segment. */
@@ -98,6 +100,7 @@ export class Segments {
     this.bytes[segment] = NO_BYTES
     this.#own[segment] = false
     this.#unused.push(segment)
+    garbage.discard(words.buffer)
   }
 
   /** Whether the block has a segment of its own. */

@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { Arena } from '../../../src/store/memory/arena.ts'
+import { areFreed, freeDiscardedBuffers } from '../../support/freed-buffers.ts'
 
 const test = suite('arena')
 
@@ -97,6 +98,18 @@ test('a block over half a segment has its own segment, which is released with it
   arena.free(block)
   assert.is(arena.takenBytes, 0)
   assert.is(arena.allocate(LIMIT_BYTES / 8), 0)
+})
+
+test('the memory of a released or shortened segment is freed without a collection', async () => {
+  freeDiscardedBuffers()
+  const arena = new Arena(LIMIT_BYTES, SEGMENT_BYTES)
+  const [kept, own] = [arena.allocate(arena.segmentUnits), arena.allocate(arena.segmentUnits)]
+  arena.allocate(100)
+  const last = arena.allocate(100)
+  const segments = [kept, own, last].map((block) => arena.wordsOf(block))
+  arena.free(own)
+  arena.truncate(last)
+  assert.equal(await areFreed(segments), [false, true, true])
 })
 
 test.run()
