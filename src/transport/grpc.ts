@@ -15,7 +15,13 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import type {
+  ClientHttp2Stream,
+  IncomingHttpHeaders,
+  OutgoingHttpHeaders,
+  ServerHttp2Session,
+  ServerHttp2Stream,
+} from 'node:http2'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
@@ -25,6 +31,7 @@ import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { MessagePool } from '../lib/message-pool.ts'
+import { discardUsedBuffers } from './grpc-buffers.ts'
 import { StreamSecurity } from './stream-security.ts'
 import {
   type AcceptStream,
@@ -39,6 +46,7 @@ import {
 import { UntrustedConnections, type UntrustedLimits } from './untrusted-connections.ts'
 
 const STREAM_STARTS = 'http2.server.stream.start'
+const STREAM_DIALLED = 'http2.client.stream.created'
 const WINDOW_BYTES = 4 * 1024 * 1024
 /** The largest header before a payload. */
 const HEADER_BYTES = 6
@@ -65,6 +73,12 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
 const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
+
+// Called for the streams of all HTTP/2 clients of the process.
+subscribe(STREAM_DIALLED, (message) => {
+  const { stream, headers } = message as { readonly stream: ClientHttp2Stream; readonly headers: OutgoingHttpHeaders }
+  if (CHANNELS.some((channel) => METHODS[channel].path === headers[':path'])) discardUsedBuffers(stream)
+})
 
 /** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 700. */
 const UNTRUSTED_LIMITS: UntrustedLimits = {
@@ -201,6 +215,7 @@ export class GrpcStreams implements StreamTransport {
       else stream.off('data', check)
     }
     stream.on('data', check)
+    discardUsedBuffers(stream)
     check()
   }
 

@@ -1,0 +1,63 @@
+/**
+ * gRPC buffers: frees the memory that grpc-js uses for a large message.
+ *
+ * grpc-js copies a message into a frame to send it, and collects the chunks of a frame that it
+ * receives. It keeps both until the next message, so they outlive collections of the young
+ * generation (lib/garbage.ts). It offers no access to them, so they are found at the HTTP/2 stream.
+ *
+ * A frame is `u8 is compressed | u32 length | message`, see "gRPC over HTTP2". The stream must be
+ * the only one of its connection, because all chunks of one read from the socket share a buffer.
+ */
+import type { Duplex } from 'node:stream'
+import { garbage } from '../lib/garbage.ts'
+
+const HEADER_BYTES = 5
+/** Smaller messages are left to the collector. */
+const MIN_BYTES = 64 * 1024
+
+type Written = (error?: Error | null) => void
+
+/** gRPC must listen to the stream by the end of the running code, because this starts its flow. */
+export function discardUsedBuffers(stream: Duplex): void {
+  discardSent(stream)
+  discardReceived(stream)
+}
+
+function discardSent(stream: Duplex): void {
+  const write = stream.write.bind(stream)
+  // gRPC calls only this form of `write`.
+  stream.write = ((frame: Buffer, written: Written): boolean => {
+    if (frame.length < MIN_BYTES) return write(frame, written)
+    return write(frame, (error) => {
+      written(error)
+      // The socket of a broken stream may still refer to the frame.
+      if (!error && !stream.destroyed) garbage.discard(frame.buffer)
+    })
+  }) as Duplex['write']
+}
+
+/** gRPC copies the chunks of a frame as soon as it has the last one. */
+function discardReceived(stream: Duplex): void {
+  const collected = new Set<ArrayBufferLike>()
+  let headerBytes = 0
+  let length = 0
+  let missingBytes = 0
+  stream.on('data', (chunk: Buffer) => {
+    for (let at = 0; at < chunk.length; ) {
+      if (missingBytes === 0) {
+        length = headerBytes === 0 ? 0 : length * 256 + (chunk[at] as number)
+        at++
+        headerBytes = (headerBytes + 1) % HEADER_BYTES
+        if (headerBytes === 0) missingBytes = length
+        continue
+      }
+      if (length >= MIN_BYTES) collected.add(chunk.buffer)
+      const bytes = Math.min(missingBytes, chunk.length - at)
+      at += bytes
+      missingBytes -= bytes
+      if (missingBytes > 0 || collected.size === 0) continue
+      // The current buffer may have the start of the next frame.
+      for (const buffer of collected) if (buffer !== chunk.buffer && collected.delete(buffer)) garbage.discard(buffer)
+    }
+  })
+}
