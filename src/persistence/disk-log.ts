@@ -26,7 +26,7 @@ import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { DiskDone, DiskFile } from './disk.ts'
 import { LogFolder } from './log-folder.ts'
-import { BATCH_BYTES, BatchWriter, fileHeader } from './records.ts'
+import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader } from './records.ts'
 import type { Recovered } from './recovery.ts'
 import { Snapshot, type SnapshotParts } from './snapshot.ts'
 
@@ -313,11 +313,11 @@ export class DiskLog implements StoreLog {
     this.#isBusy = true
     this.#batch = this.#spare
     this.#spare = batch
-    const bytes = batch.finish()
-    file.write(bytes, (error) => {
+    const bytes = BATCH_HEADER_BYTES + batch.bytes
+    file.write(batch.finish(), (error) => {
       batch.reset()
       if (file === this.#file && error !== null) this.#failed(error)
-      if (file === this.#file) this.#written(bytes.length, changes)
+      if (file === this.#file) this.#written(bytes, changes)
       ended?.()
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()

@@ -13,8 +13,8 @@ export type DiskResult<T> = (result: T | Error) => void
 export type FileSizes = ReadonlyMap<string, number>
 
 export interface DiskFile {
-  /** Appends the bytes, which must not change before `done`. One write at a time. */
-  write(bytes: Buffer, done: DiskDone): void
+  /** Appends the parts, which must not change before `done`. One write at a time. */
+  write(parts: readonly Buffer[], done: DiskDone): void
   /** Makes sure that all written bytes survive a power cut. */
   sync(done: DiskDone): void
   /** After the operations in progress. */
@@ -75,7 +75,7 @@ export class FolderDisk implements Disk {
     this.#run(done, async () => {
       const handle = await open(path, 'wx', 0o600)
       try {
-        await append(handle, header)
+        await append(handle, [header])
         await this.#syncNames()
       } catch (error) {
         await handle.close()
@@ -109,7 +109,7 @@ export class FolderDisk implements Disk {
   /** A handle closes after its calls in progress, and these have come earlier in the queue. */
   #fileOf(handle: FileHandle): DiskFile {
     return {
-      write: (bytes, done) => this.#act(done, () => append(handle, bytes)),
+      write: (parts, done) => this.#act(done, () => append(handle, parts)),
       sync: (done) => this.#act(done, () => handle.datasync()),
       close: () => void this.use(() => handle.close()).catch(() => {}),
     }
@@ -135,6 +135,16 @@ export function unlessMissing(error: NodeJS.ErrnoException): null {
   throw error
 }
 
-async function append(handle: FileHandle, bytes: Buffer): Promise<void> {
-  for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten
+/** A write can end early, as on a full volume. The next one then reports the reason. */
+async function append(handle: FileHandle, parts: readonly Buffer[]): Promise<void> {
+  for (let rest = parts; rest.length > 0; ) rest = withoutFirst(rest, (await handle.writev(rest)).bytesWritten)
+}
+
+function withoutFirst(parts: readonly Buffer[], bytes: number): Buffer[] {
+  let skipped = 0
+  return parts.flatMap((part) => {
+    const start = Math.max(0, bytes - skipped)
+    skipped += part.length
+    return start < part.length ? [part.subarray(start)] : []
+  })
 }

@@ -19,6 +19,7 @@
  */
 
 import { crc32 } from 'node:zlib'
+import { buffers } from '../lib/buffer-pool.ts'
 import { type ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Delta } from '../model/delta.ts'
 import { encodeDelta } from '../model/delta-codec.ts'
@@ -74,58 +75,62 @@ export function readFileHeader(reader: ByteReader, file: string): Owner | null {
   }
 }
 
-/** Collects the records of one batch. */
+/**
+ * Collects the records of one batch. A large batch is kept in parts from the buffer pool, so that
+ * it needs little more memory than its size, and leaves no garbage.
+ */
 export class BatchWriter {
+  readonly #header = Buffer.alloc(BATCH_HEADER_BYTES)
+  readonly #parts: { readonly buffer: Buffer; readonly length: number }[] = []
+  #partsBytes = 0
+  #partsCrc = 0
+  /** The records after the parts. */
   readonly #writer = new ByteWriter(64 * 1024)
-
-  constructor() {
-    this.#writer.claim(BATCH_HEADER_BYTES)
-  }
 
   /** Size of the records. */
   get bytes(): number {
-    return this.#writer.length - BATCH_HEADER_BYTES
+    return this.#partsBytes + this.#writer.length
   }
 
   entry(entry: Entry): void {
-    encodeEntry(this.#writer.u8(RECORD_ENTRY), entry)
+    encodeEntry(this.#begin(RECORD_ENTRY), entry)
   }
 
   delta(entry: Entry, delta: Delta): void {
-    encodeEntry(this.#writer.u8(RECORD_DELTA), entry, false)
+    encodeEntry(this.#begin(RECORD_DELTA), entry, false)
     encodeDelta(this.#writer, delta)
   }
 
   tagRules(rules: readonly TagRule[]): void {
-    if (rules.length > 0) encodeTagRules(this.#writer.u8(RECORD_TAG_RULES), rules)
+    if (rules.length > 0) encodeTagRules(this.#begin(RECORD_TAG_RULES), rules)
   }
 
   rule(rule: InvalidationRule): void {
-    encodeRule(this.#writer.u8(RECORD_RULE), rule)
+    encodeRule(this.#begin(RECORD_RULE), rule)
   }
 
   slotDropped(slot: number): void {
-    this.#writer.u8(RECORD_SLOT_DROPPED).u16(slot)
+    this.#begin(RECORD_SLOT_DROPPED).u16(slot)
   }
 
   featureLevel(level: number): void {
-    this.#writer.u8(RECORD_FEATURE_LEVEL).u8(level)
+    this.#begin(RECORD_FEATURE_LEVEL).u8(level)
   }
 
   memoryLimit(bytes: number): void {
-    this.#writer.u8(RECORD_MEMORY_LIMIT).u48(Math.floor(bytes))
+    this.#begin(RECORD_MEMORY_LIMIT).u48(Math.floor(bytes))
   }
 
   dropped(entry: Entry): void {
-    encodeEntry(this.#writer.u8(RECORD_DROPPED), entry, false)
+    encodeEntry(this.#begin(RECORD_DROPPED), entry, false)
   }
 
   checkpoint(slot: number, ms: number): void {
-    this.#writer.u8(RECORD_CHECKPOINT).u16(slot).u48(ms)
+    this.#begin(RECORD_CHECKPOINT).u16(slot).u48(ms)
   }
 
   checkpoints(checkpoints: Float64Array): void {
-    this.#writer.u8(RECORD_CHECKPOINTS)
+    this.#begin(RECORD_CHECKPOINTS)
     let first = 0
     for (let slot = 1; slot <= checkpoints.length; slot++) {
       if (checkpoints[slot] === checkpoints[first]) continue
@@ -135,18 +140,35 @@ export class BatchWriter {
   }
 
   /** The whole batch, valid until `reset`. */
-  finish(): Buffer {
-    const batch = this.#writer.view()
-    batch.writeUInt32BE(BATCH_MARK, 0)
-    batch.writeUInt32BE(this.bytes, 4)
-    batch.writeUInt32BE(crc32(batch.subarray(BATCH_HEADER_BYTES)), 8)
-    batch.writeUInt32BE(crc32(batch.subarray(0, HEADER_CRC_AT)), HEADER_CRC_AT)
-    return batch
+  finish(): Buffer[] {
+    const header = this.#header
+    const last = this.#writer.view()
+    header.writeUInt32BE(BATCH_MARK, 0)
+    header.writeUInt32BE(this.bytes, 4)
+    header.writeUInt32BE(crc32(last, this.#partsCrc), 8)
+    header.writeUInt32BE(crc32(header.subarray(0, HEADER_CRC_AT)), HEADER_CRC_AT)
+    return [header, ...this.#parts.map(({ buffer, length }) => buffer.subarray(0, length)), last]
   }
 
   reset(): void {
+    for (const { buffer } of this.#parts.splice(0)) buffers.release(buffer)
+    this.#partsBytes = 0
+    this.#partsCrc = 0
     this.#writer.recycle()
-    this.#writer.claim(BATCH_HEADER_BYTES)
+  }
+
+  #begin(type: number): ByteWriter {
+    if (this.#writer.length >= BATCH_BYTES) this.#endPart()
+    return this.#writer.u8(type)
+  }
+
+  #endPart(): void {
+    const records = this.#writer.view()
+    const buffer = buffers.take(records.length)
+    this.#parts.push({ buffer, length: records.copy(buffer) })
+    this.#partsBytes += records.length
+    this.#partsCrc = crc32(records, this.#partsCrc)
+    this.#writer.recycle()
   }
 }
 

@@ -14,7 +14,7 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
-import { BATCH_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
+import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 
 /** A snapshot that is not complete. */
 const PART = 'snapshot.part'
@@ -135,8 +135,7 @@ export class Snapshot {
     this.#batch = this.#spare
     this.#spare = batch
     this.#isWriting = true
-    const bytes = batch.finish()
-    this.bytes += bytes.length
+    this.bytes += BATCH_HEADER_BYTES + batch.bytes
     const written = (): void => {
       this.#isWriting = false
       batch.reset()
@@ -144,7 +143,7 @@ export class Snapshot {
       if (isLast) this.#finish()
       else if (this.#isPaused) this.#step()
     }
-    this.#file?.write(bytes, this.#then(written))
+    this.#file?.write(batch.finish(), this.#then(written))
   }
 
   #finish(): void {

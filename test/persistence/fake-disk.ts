@@ -89,10 +89,13 @@ export class FakeDisk implements Disk {
 
   #fileOf(name: string, content: Content): DiskFile {
     return {
-      write: (bytes, done) =>
-        this.#call(`write ${name}`, DELAY_MS + bytes.length / this.bytesPerMs, done, () =>
-          this.#append(content, bytes),
-        ),
+      write: (parts, done) => {
+        const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+        // The parts are read late, so that a buffer that is reused too early shows.
+        this.#call(`write ${name}`, DELAY_MS + bytes / this.bytesPerMs, done, () =>
+          this.#append(content, Buffer.concat(parts)),
+        )
+      },
       sync: (done) => {
         const { length } = content.bytes
         this.#call(`sync ${name}`, DELAY_MS, done, () => {

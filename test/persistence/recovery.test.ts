@@ -137,7 +137,7 @@ test('a value that looks like a batch is not taken for one when a crash cuts its
   clock.advance(1000)
   before.write('kept', 'v', 1)
   clock.advance(1000)
-  before.store.apply(entryOf('cut', Buffer.concat([forged.finish(), Buffer.alloc(100, 1)])), 0)
+  before.store.apply(entryOf('cut', Buffer.concat([...forged.finish(), Buffer.alloc(100, 1)])), 0)
   clock.advance(1000)
   const log = before.disk.files.get('log-1') as { bytes: Buffer }
   log.bytes = log.bytes.subarray(0, -50)
