@@ -94,7 +94,9 @@ export class DiskLog implements StoreLog {
   #gapAfter: number | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
-  /** A log is being created, or a batch is being written. */
+  /** The next log. The current one is written until the next one is created. */
+  #next: DiskFile | 'creating' | null = null
+  /** A batch is being written, or the current log is being ended. */
   #isBusy = false
   /** Syncs in progress beside that. */
   #syncs = 0
@@ -268,10 +270,11 @@ export class DiskLog implements StoreLog {
     }
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
     const { unit } = this.#parts.store
+    const canWrite = !this.#isBusy && this.#file !== null
     if (batch.bytes < BATCH_BYTES) this.#writeSoon()
-    else if (!this.#isBusy && !unit.isOpen) this.#proceed()
-    else if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error(this.#isBusy ? TOO_SLOW : TOO_LARGE))
-    else if (!this.#isBusy) unit.atEnd(this.#proceed)
+    else if (canWrite && !unit.isOpen) this.#proceed()
+    else if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error(canWrite ? TOO_LARGE : TOO_SLOW))
+    else if (canWrite) unit.atEnd(this.#proceed)
   }
 
   #writeSoon(): void {
@@ -285,6 +288,7 @@ export class DiskLog implements StoreLog {
   readonly #proceed = (): void => {
     if (this.#isBusy || this.#isClosed) return
     if (this.#rewrite === 'due') this.#beginLog()
+    else if (this.#next !== null && this.#next !== 'creating') this.#changeLog(this.#next)
     else if (this.#allSynced !== null) this.#writeAndSync(this.#allSynced)
     else if (this.#file !== null && this.#batch.bytes > 0) this.#write(this.#file)
     else if (this.#closing !== null) this.#finishClosing(this.#closing)
@@ -292,7 +296,7 @@ export class DiskLog implements StoreLog {
 
   #stepEnded(): void {
     this.#isBusy = false
-    const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due'
+    const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due' || this.#next !== null
     if (isUrgent || this.#allSynced !== null || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
     else if (this.#batch.bytes > 0) this.#writeSoon()
   }
@@ -371,21 +375,35 @@ export class DiskLog implements StoreLog {
     const { disk, owner, store } = this.#parts
     const number = ++this.#triedNumber
     const created = (file: DiskFile | Error): void => {
+      this.#next = null
       if (this.#isClosed) {
         if (!(file instanceof Error)) file.close()
       } else if (file instanceof Error) this.#rewriteFailed(file)
-      else this.#useLog(file, number)
-      this.#stepEnded()
+      else this.#next = file
+      this.#proceed()
     }
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
+    this.#next = 'creating'
+    if (this.#gapAfter === null || this.syncsWrites) create()
+    else this.#folder.makeRoom(store.stats().bytes, create)
+    // Not at once: an atomic unit may be open.
+    this.#proceedSoon()
+  }
+
+  #changeLog(next: DiskFile): void {
+    const change = (): void => {
+      if (this.#isClosed) next.close()
+      else this.#useLog(next, this.#triedNumber)
+      this.#stepEnded()
+    }
+    this.#next = null
     this.#isBusy = true
     // A delta in the new log is of no use without the end of the old one, but the rest of its unit
     // would count. With `no`, this sync could take longer than changes can wait.
     if (this.#file !== null && this.#gapAfter === null && this.#parts.sync === 'everysec')
-      this.#sync(this.#file, create)
-    else if (this.#gapAfter === null || this.syncsWrites) create()
-    else this.#folder.makeRoom(store.stats().bytes, create)
+      this.#sync(this.#file, change)
+    else change()
   }
 
   #useLog(file: DiskFile, number: number): void {
@@ -473,7 +491,7 @@ export class DiskLog implements StoreLog {
 
   /** The next step of a stop. All batches are written. */
   #finishClosing(closing: { mayRetry: boolean }): void {
-    if (this.#syncs > 0 || (this.#gapAfter !== null && this.#snapshot !== null)) return
+    if (this.#syncs > 0 || this.#next !== null || (this.#gapAfter !== null && this.#snapshot !== null)) return
     if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)
     else if (this.#gapAfter !== null && closing.mayRetry) {
       closing.mayRetry = false
@@ -489,6 +507,7 @@ export class DiskLog implements StoreLog {
     this.#collects = false
     this.#timer?.cancel()
     this.#snapshot?.cancel()
+    if (this.#next !== 'creating') this.#next?.close()
     this.#file?.close()
     this.#file = null
     this.#folder.close(() => this.#closing?.done(isComplete))

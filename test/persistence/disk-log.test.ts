@@ -325,4 +325,29 @@ test('data of another member is refused', async () => {
   }
 })
 
+test('changes are written to the old log while the next one is created', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
+  process.disk.fault = (_, call) => (call === 'create log-2' ? 1500 : 0)
+  process.log.rewrite()
+  for (let ms = 1; ms <= 20; ms++) {
+    process.write(`k${ms}`, 'x'.repeat(1_000_000), ms)
+    clock.advance(100)
+    assert.ok(process.log.stats().behindBytes < 2_000_000, `after ${ms} writes`)
+  }
+  assert.ok(process.stop())
+  const after = await Process.start(clock, new FakeDisk(clock, process.disk.files))
+  assert.is(after.store.stats().entries, 20)
+})
+
+test('changes that wait for the first log are limited too', async () => {
+  const clock = new FakeClock()
+  const disk = new FakeDisk(clock)
+  disk.fault = (_, call) => (call === 'create log-1' ? 60_000 : 0)
+  const process = await Process.start(clock, disk)
+  for (let ms = 1; ms <= 70; ms++) process.write('hot', 'x'.repeat(1_000_000), ms)
+  assert.ok(process.log.stats().hasFailed)
+})
+
 test.run()
