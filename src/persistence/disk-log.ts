@@ -318,14 +318,16 @@ export class DiskLog implements StoreLog {
     this.#batch = this.#spare
     this.#spare = batch
     const bytes = BATCH_HEADER_BYTES + batch.bytes
-    file.write(batch.finish(), (error) => {
+    const written: DiskDone = (error) => {
       batch.reset()
       if (file === this.#file && error !== null) this.#failed(error)
       if (file === this.#file) this.#written(bytes, changes)
       ended?.()
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
-    })
+    }
+    // Urgent, because changes take memory while syncs and deletions have the other threads.
+    file.write(batch.finish(), written, true)
   }
 
   #written(bytes: number, changes: number): void {

@@ -2,7 +2,8 @@
  * The files of one folder. Tests use a disk in memory.
  *
  * All calls run in Node's pool of four threads, so a volume that stalls does not stop the event
- * loop. They take at most two of the threads. The others stay free for name lookups and log lines.
+ * loop. They take at most two of the threads, and an urgent write a third. The last one stays free
+ * for name lookups and log lines.
  */
 import { type FileHandle, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,8 +14,11 @@ export type DiskResult<T> = (result: T | Error) => void
 export type FileSizes = ReadonlyMap<string, number>
 
 export interface DiskFile {
-  /** Appends the parts, which must not change before `done`. One write at a time. */
-  write(parts: readonly Buffer[], done: DiskDone): void
+  /**
+   * Appends the parts, which must not change before `done`. One write at a time. An urgent write
+   * waits for no other call. The whole disk may have only one of them at a time.
+   */
+  write(parts: readonly Buffer[], done: DiskDone, isUrgent?: boolean): void
   /** Makes sure that all written bytes survive a power cut. */
   sync(done: DiskDone): void
   /** After the operations in progress. */
@@ -109,7 +113,10 @@ export class FolderDisk implements Disk {
   /** A handle closes after its calls in progress, and these have come earlier in the queue. */
   #fileOf(handle: FileHandle): DiskFile {
     return {
-      write: (parts, done) => this.#act(done, () => append(handle, parts)),
+      write: (parts, done, isUrgent = false) => {
+        if (isUrgent) append(handle, parts).then(() => done(null), done)
+        else this.#act(done, () => append(handle, parts))
+      },
       sync: (done) => this.#act(done, () => handle.datasync()),
       close: () => void this.use(() => handle.close()).catch(() => {}),
     }

@@ -350,4 +350,12 @@ test('changes that wait for the first log are limited too', async () => {
   assert.ok(process.log.stats().hasFailed)
 })
 
+test('writes of the log are urgent, and those of a snapshot are not', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  process.write('k', 'v', 1)
+  clock.advance(1000)
+  assert.equal([process.log.stats().snapshotsTotal, [...process.disk.urgentFiles]], [1, ['log-1']])
+})
+
 test.run()

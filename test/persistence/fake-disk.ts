@@ -27,6 +27,8 @@ export class FakeDisk implements Disk {
   /** Batches are divided anywhere. */
   readBytes = 1000
   readonly files = new Map<string, Content>()
+  /** The files that have had an urgent write. */
+  readonly urgentFiles = new Set<string>()
   readonly #clock: Clock
   #isOff = false
 
@@ -89,7 +91,8 @@ export class FakeDisk implements Disk {
 
   #fileOf(name: string, content: Content): DiskFile {
     return {
-      write: (parts, done) => {
+      write: (parts, done, isUrgent) => {
+        if (isUrgent) this.urgentFiles.add(name)
         const bytes = parts.reduce((sum, { length }) => sum + length, 0)
         // The parts are read late, so that a buffer that is reused too early shows.
         this.#call(`write ${name}`, DELAY_MS + bytes / this.bytesPerMs, done, () =>
