@@ -143,13 +143,18 @@ export class DiskLog implements StoreLog {
 
   /** Size of the changes since the last snapshot began, written or not. */
   get bytes(): number {
-    return this.#logBytes + this.#batch.bytes + this.#spare.bytes
+    return this.#logBytes + this.#waitingBytes
+  }
+
+  /** Includes the batch that is being written. */
+  get #waitingBytes(): number {
+    return this.#batch.bytes + this.#spare.bytes
   }
 
   stats(): DiskLogStats {
     return {
       behindMs: this.#unsyncedSinceMs === null ? 0 : this.#parts.clock.now() - this.#unsyncedSinceMs,
-      behindBytes: this.#batch.bytes + this.#spare.bytes,
+      behindBytes: this.#waitingBytes,
       logBytes: this.#logBytes,
       snapshotBytes: this.#snapshotBytes,
       snapshotsTotal: this.#snapshotsTotal,
@@ -273,7 +278,7 @@ export class DiskLog implements StoreLog {
     const canWrite = !this.#isBusy && this.#file !== null
     if (batch.bytes < BATCH_BYTES) this.#writeSoon()
     else if (canWrite && !unit.isOpen) this.#proceed()
-    else if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error(canWrite ? TOO_LARGE : TOO_SLOW))
+    else if (this.#waitingBytes > MAX_WAITING_BYTES) this.#failed(new Error(canWrite ? TOO_LARGE : TOO_SLOW))
     else if (canWrite) unit.atEnd(this.#proceed)
   }
 

@@ -191,6 +191,17 @@ test('a stalled disk lets a limited amount of changes and calls wait', async () 
   assert.ok(process.disk.callsTotal - callsTotal <= 4)
 })
 
+test('the batch that a slow disk is writing counts for that limit', async () => {
+  const process = await start()
+  process.clock.advance(1000)
+  process.disk.fault = (_, call) => (call === 'write log-1' ? 6000 : 0)
+  for (let ms = 1; ms <= 240; ms++) {
+    process.write('hot', 'x'.repeat(500_000), ms)
+    process.clock.advance(50)
+    assert.ok(process.log.stats().behindBytes < 66 * 2 ** 20)
+  }
+})
+
 test('a log that has lost its folder changes no file any more', async () => {
   const files = await usedFiles()
   for (let ms = 0; ms < 200; ms += 5) {
