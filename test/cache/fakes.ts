@@ -122,7 +122,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     return this.isPrimary(slot) && !this.fenced && !this.refusesWrites
   }
 
-  readonly hasCongestedReplica = false
+  hasCongestedReplica = false
 
   get hasLockedSlots(): boolean {
     return this.locked.size > 0

@@ -11,6 +11,7 @@
  * primary names this member before it has read the transfer record.
  */
 
+import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
@@ -92,7 +93,18 @@ export class RequestRouter {
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.Operation, CallKind.Transaction]) {
       context.calls.handle(kind, (_from, body, respond) => {
-        if (respond !== null) this.#serve(decodeRequest(kind, kept(body)), respond)
+        if (respond === null) return
+        if (body.length < MIN_POOLED_BYTES) {
+          this.#serve(decodeRequest(kind, kept(body)), respond)
+          return
+        }
+        // A large message that waits would become garbage that only a major collection frees.
+        const copy = buffers.take(body.length)
+        this.#serve(decodeRequest(kind, copy.subarray(0, body.copy(copy))), (response) => {
+          respond(response)
+          // The executor may still read the request after it has responded.
+          context.clock.soon(() => buffers.release(copy))
+        })
       })
     }
   }

@@ -6,12 +6,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
+import { buffers } from '../../../src/lib/buffer-pool.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
-import { getOf } from '../../support/operations.ts'
+import type { PeerIdentity } from '../../../src/transport/links.ts'
+import { getOf, operationOf } from '../../support/operations.ts'
 import { MIB, SLOT, TIMEOUT_MS, term, trio } from '../trio.ts'
 
 const test = suite('request router')
@@ -407,6 +409,28 @@ test('a key of an incomplete slot is fetched from other copies before it is used
   assert.equal(b.askedFor, ['k', 'k'])
   b.elsewhere.clear()
   assert.equal(b.get('k'), { outcome: 'hit beyond', times: 1 })
+})
+
+test('a large request of another member waits in a buffer of the pool, and returns it', () => {
+  const { b, clock } = trio()
+  const value = Buffer.alloc(300_000, 'v')
+  const body = encodeRequest(
+    CallKind.Operation,
+    [operationOf(Op.Set, 'k', String(value))],
+    slotOf(Buffer.from('k')),
+    TIMEOUT_MS,
+  )
+  const pooled = buffers.take(body.length).fill(0)
+  buffers.release(pooled)
+  b.hasCongestedReplica = true
+  b.handlers.get(CallKind.Operation)?.({ name: 'a' } as PeerIdentity, body, () => {})
+  body.fill(0)
+  clock.advance(10)
+  assert.ok(buffers.take(body.length) !== pooled, 'reused while the request waits')
+  b.hasCongestedReplica = false
+  clock.advance(10)
+  assert.ok(b.get('k').outcome === `hit ${value}`, 'the request has kept the message')
+  assert.ok(buffers.take(body.length) === pooled, 'not returned')
 })
 
 test.run()
