@@ -16,6 +16,7 @@
  * outdated values. With `always`, no write is acknowledged after a gap, so the files stay valid.
  */
 
+import { MIN_POOLED_BYTES } from '../lib/buffer-pool.ts'
 import { coalesced, type Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Delta } from '../model/delta.ts'
@@ -37,6 +38,11 @@ const WRITE_MS = 20
 const SYNC_MS = 1000
 /** Changes that wait for the disk. Above this, the log begins again with a snapshot. */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
+/**
+ * The same for a large value, plus the memory that the store leaves free. Large values need the
+ * rest of the memory margin on their way through the member.
+ */
+const MAX_WAITING_BYTES_IF_LARGE = 32 * 1024 * 1024
 /** A log is replaced when it is larger than this and than a part of the last snapshot. */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
@@ -167,8 +173,11 @@ export class DiskLog implements StoreLog {
   }
 
   applied(entry: Entry, delta: Delta | undefined): void {
+    const waitingBytes = this.#waitingBytes
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
+    const isLarge = this.#waitingBytes - waitingBytes >= MIN_POOLED_BYTES
+    if (isLarge && this.#collects && !this.#hasRoomForLarge(waitingBytes)) this.#failed(new Error(TOO_SLOW))
     this.#changed()
   }
 
@@ -259,6 +268,14 @@ export class DiskLog implements StoreLog {
     this.#folder.abandon()
     this.#noteGap()
     this.#end(false)
+  }
+
+  /** A unit may be large by itself. With `always`, a gap would fail the writes that wait. */
+  #hasRoomForLarge(waitingBytes: number): boolean {
+    const { store } = this.#parts
+    if (waitingBytes <= MAX_WAITING_BYTES_IF_LARGE || store.unit.isOpen || this.syncsWrites) return true
+    const { maxBytes, allocatedBytes } = store.stats()
+    return waitingBytes <= MAX_WAITING_BYTES_IF_LARGE + maxBytes - allocatedBytes
   }
 
   #changed(): void {

@@ -31,7 +31,7 @@ export interface LoggedStore {
   readonly unit: AtomicUnit
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
   readonly hasHiddenEntries: boolean
-  stats(): { readonly bytes: number; readonly maxBytes: number }
+  stats(): { readonly bytes: number; readonly allocatedBytes: number; readonly maxBytes: number }
   readonly rules: Iterable<InvalidationRule>
   readonly tagRules: { after(number: number): readonly TagRule[] }
 }

@@ -196,10 +196,32 @@ test('the batch that a slow disk is writing counts for that limit', async () => 
   process.clock.advance(1000)
   process.disk.fault = (_, call) => (call === 'write log-1' ? 6000 : 0)
   for (let ms = 1; ms <= 240; ms++) {
-    process.write('hot', 'x'.repeat(500_000), ms)
+    for (let i = 0; i < 25; i++) process.write(`k${i}`, 'x'.repeat(20_000), ms)
     process.clock.advance(50)
     assert.ok(process.log.stats().behindBytes < 66 * 2 ** 20)
   }
+})
+
+test('large values wait in 32 MiB and the free memory of the store, and all else in 64 MiB', async () => {
+  const mibAtFailure = async (storeMib: number, valueBytes: number, sync?: SyncMode, isUnit = false) => {
+    const clock = new FakeClock()
+    const process = await Process.start(clock, new FakeDisk(clock), sync, storeOf(storeMib * 2 ** 20))
+    clock.advance(1000)
+    const value = 'x'.repeat(valueBytes)
+    let writes = 0
+    const write = (): void => {
+      while (!process.log.stats().hasFailed) process.write(`k${writes % 6}`, value, ++writes)
+    }
+    if (isUnit) process.store.unit.run('admitted', write)
+    else write()
+    return Math.round((writes * valueBytes) / 2 ** 24) * 16
+  }
+  assert.is(await mibAtFailure(8, 1_000_000), 32)
+  assert.is(await mibAtFailure(24, 1_000_000), 48)
+  assert.is(await mibAtFailure(256, 1_000_000), 64)
+  assert.is(await mibAtFailure(8, 20_000), 64)
+  assert.is(await mibAtFailure(8, 1_000_000, 'always'), 64)
+  assert.is(await mibAtFailure(8, 1_000_000, 'everysec', true), 64)
 })
 
 test('a log that has lost its folder changes no file any more', async () => {
