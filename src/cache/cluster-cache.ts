@@ -177,10 +177,11 @@ export class ClusterCache {
       this.#counters.countHit((operations[index] as Operation).code, outcome)
       each(index, outcome)
     }
+    const areAllHere = (): boolean => [...slots].every((other) => this.#isWhollyHere(other))
     const mayRunHere =
       slots.size === 1
         ? this.#isWhollyHere(slot) || operations.every((operation) => this.#mayReadHere(operation, slot))
-        : strongestAck(operations) === AckMode.Local && [...slots].every((other) => this.#isWhollyHere(other))
+        : strongestAck(operations) === AckMode.Local && areAllHere()
     if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(bytes))) {
       this.#counters.localTotal++
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
@@ -188,7 +189,15 @@ export class ClusterCache {
     }
     const list = operations.map((operation) => operation.copy())
     if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
-    else this.#transactAcross(list, counted, done)
+    else if (!mayRunHere) this.#transactAcross(list, counted, done)
+    else {
+      // Locks would copy the old values, and limit their size.
+      const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
+      this.#largeWrites.wait(largestBytes, () => {
+        if (!areAllHere() || list[0]?.requester?.gone === true) this.#transactAcross(list, counted, done)
+        else this.#executor.runAll(list, slot, this.#confirmMs, counted, done)
+      })
+    }
   }
 
   /** Executes operations on several slots, with locks. They own their bytes. */

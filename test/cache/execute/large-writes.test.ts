@@ -7,7 +7,7 @@ import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { BusyClock } from '../../support/busy-clock.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
-import { ask, getOf, operationOf, setOf } from '../../support/operations.ts'
+import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 
 const test = suite('large writes')
 
@@ -51,6 +51,18 @@ test('large writes are executed in order, and later operations see their result'
   for (let i = 0; i < 1000 && done.length < 4; i++) clock.advance(1)
   assert.equal(done, ['a', 'b', 'c', 'append'])
   assert.is(ask(cache, getOf('large')).told?.entry?.value.length, 2 * LARGE.length + 1)
+})
+
+test('a transaction over several slots of this member waits too, whatever the size of the old values', () => {
+  const clock = new FakeClock()
+  const { cache } = localCache({ clock, congested: true })
+  const list = () => Array.from({ length: 10 }, (_, i) => setOf(`large:${i}`, 'x'.repeat(1_000_000)))
+  for (const _ of ['creates', 'replaces']) {
+    const asked = askTransaction(cache, list())
+    assert.is(asked.state, 'pending')
+    clock.advance(1000)
+    assert.is(asked.state, 'done')
+  }
 })
 
 test('many values of one request are written in time slices, despite evictions', () => {
