@@ -119,6 +119,7 @@ export class Database implements Cache {
     const { buffer, count, keyStart, keyEnd } = batch
     let plain = 0
     while (plain < count && buffer[keyStart[plain] as number] !== 0 && keyEnd[plain] !== keyStart[plain]) plain++
+    if (batch.isUnit && plain < count) return 0
     batch.count = plain
     const executed = this.#cache.executeBatch(batch, responses, each)
     batch.count = count

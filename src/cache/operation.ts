@@ -422,6 +422,8 @@ export class OperationBatch extends RequestBatch {
   readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
   /** Plain reads also return collections, as with `Flag.AnyType`. */
   anyType = false
+  /** The requests are plain writes, and one atomic unit: all are executed, or none. */
+  isUnit = false
   /** `Operation.maxStaleMs` of all reads. */
   maxStaleMs = 0
 }

@@ -10,6 +10,8 @@ import { NO_BYTES } from '../lib/bytes.ts'
 
 /** The data for this many requests fits into the first cache of a processor. */
 export const BATCH_CAPACITY = 32
+/** For requests that must be executed together. */
+export const MAX_BATCH_CAPACITY = 1024
 /** `valueStart` of a read. */
 export const NO_VALUE = -1
 
@@ -17,15 +19,27 @@ export class RequestBatch {
   buffer: Buffer = NO_BYTES
   count = 0
   /** By request: positions of the key and the value. A read has no value. */
-  readonly keyStart: Int32Array = new Int32Array(BATCH_CAPACITY)
-  readonly keyEnd: Int32Array = new Int32Array(BATCH_CAPACITY)
-  readonly valueStart: Int32Array = new Int32Array(BATCH_CAPACITY)
-  readonly valueEnd: Int32Array = new Int32Array(BATCH_CAPACITY)
+  readonly keyStart: Int32Array
+  readonly keyEnd: Int32Array
+  readonly valueStart: Int32Array
+  readonly valueEnd: Int32Array
   /** By request: the position after it. */
-  readonly end: Int32Array = new Int32Array(BATCH_CAPACITY)
-  readonly slot: Uint16Array = new Uint16Array(BATCH_CAPACITY)
+  readonly end: Int32Array
+  readonly slot: Uint16Array
   /** The result of the lookup. See `EntryHandle`. */
-  readonly hash: Uint32Array = new Uint32Array(BATCH_CAPACITY)
-  readonly address: Uint32Array = new Uint32Array(BATCH_CAPACITY)
+  readonly hash: Uint32Array
+  readonly address: Uint32Array
   revision = -1
+
+  /** `capacity` is at most `MAX_BATCH_CAPACITY`. */
+  constructor(capacity: number = BATCH_CAPACITY) {
+    this.keyStart = new Int32Array(capacity)
+    this.keyEnd = new Int32Array(capacity)
+    this.valueStart = new Int32Array(capacity)
+    this.valueEnd = new Int32Array(capacity)
+    this.end = new Int32Array(capacity)
+    this.slot = new Uint16Array(capacity)
+    this.hash = new Uint32Array(capacity)
+    this.address = new Uint32Array(capacity)
+  }
 }

@@ -12,6 +12,7 @@ import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
+import { LARGE_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
@@ -84,6 +85,7 @@ export class BatchRunner {
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
+    if (batch.isUnit) return mayWrite && this.#setAll(batch, nowMs) ? count : 0
     this.#context.store.lookUpBatch(batch)
     let hits = 0
     let sets = 0
@@ -120,6 +122,27 @@ export class BatchRunner {
     counters.localTotal += i
     counters.setsTotal += sets
     return i
+  }
+
+  /** Writes a batch as one unit. False, without any change, if one of its writes cannot be made now. */
+  #setAll(batch: OperationBatch, nowMs: number): boolean {
+    const { ownership, store } = this.#context
+    const { count, slot, keyStart, valueEnd } = batch
+    if (!store.hasRoom(nowMs)) return false
+    store.lookUpBatch(batch)
+    for (let i = 0; i < count; i++) {
+      const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= LARGE_BYTES
+      if (isLarge || !ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
+    }
+    return store.unit.run('undecided', () => {
+      for (let i = 0; i < count; i++) {
+        if (!this.#set(batch, i, nowMs)) return false
+        store.unit.decide('admitted')
+      }
+      this.#counters.localTotal += count
+      this.#counters.setsTotal += count
+      return true
+    })
   }
 
   #mayReadCopy(batch: OperationBatch, i: number, slot: number): boolean {

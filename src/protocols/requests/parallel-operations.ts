@@ -86,6 +86,28 @@ export function deleteInParallel(
 }
 
 /**
+ * Executes the writes of one command as one atomic unit, or with several members as one for each
+ * slot. `done` is called as by `executeInParallel`.
+ */
+export function executeAsUnits(
+  cache: Cache,
+  clock: Clock,
+  operations: readonly Operation[],
+  each: (index: number, outcome: Outcome) => void,
+  done: (error: CacheError | null, operation: Op, partly: boolean) => void,
+): void {
+  const { code } = operations[0] as Operation
+  let partly = false
+  const note = (index: number, outcome: Outcome): void => {
+    partly ||= outcome.written
+    each(index, outcome)
+  }
+  if (operations.length === 1) executeInParallel(cache, clock, operations, each, done)
+  else if (cache.cluster.alone) cache.transact(operations, each, (error) => done(error, code, false))
+  else executeBySlot(cache, clock, operations, note, (errors) => done(worstOf(errors), code, partly))
+}
+
+/**
  * Executes the operations of each slot as one transaction; those of different slots independently
  * of each other. `done` gets the error of each operation, `null` for those that were executed.
  */
@@ -125,8 +147,13 @@ export function executeBySlot(
   beginEach(clock, groups.length, begin, () => done(errors))
 }
 
+/** The first of the errors that leave most changed. */
+export function worstOf(errors: readonly (CacheError | null)[]): CacheError | null {
+  return errors.reduce((worst, error) => (error !== null && worse(error, worst) ? error : worst), null)
+}
+
 /** The error that leaves more changed; the first of equal ones. */
-export function worse(error: CacheError, than: CacheError | null): boolean {
+function worse(error: CacheError, than: CacheError | null): boolean {
   return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)
 }
 

@@ -10,7 +10,7 @@
  * Steps that only read have their own loops. Mixed with branches, a SET took 0.85 µs instead of
  * 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16 requests at a time, 100,000 keys).
  */
-import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
+import { MAX_BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Indexes } from './indexes.ts'
 import { PAIRS, seek } from './slot-tables.ts'
@@ -24,7 +24,7 @@ export class BatchLookup {
    * By request: whether its slot has one bucket, as most have. Other slots are looked up one by
    * one.
    */
-  readonly #oneBucket = new Uint8Array(BATCH_CAPACITY)
+  readonly #oneBucket = new Uint8Array(MAX_BATCH_CAPACITY)
   /** Uses the words that were read ahead, so that the compiler keeps the reads. */
   #sum = 0
 

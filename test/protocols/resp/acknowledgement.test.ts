@@ -7,7 +7,7 @@ import type { SlotOwnership } from '../../../src/cache/ownership.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { type Running, serversOf } from './harness.ts'
+import { type Running, serversOf, withCluster } from './harness.ts'
 
 const test = suite('protocols/resp/acknowledgement')
 
@@ -108,7 +108,7 @@ test('the reply to a command on several keys reports the greatest effect that it
     confirm: (slot, _all, _timeoutMs, done) => done(slots.get(slot) !== 'late'),
     confirmable: (slot) => slots.get(slot) !== 'none',
   })
-  const client = await (await open({ cache })).client()
+  const client = await (await open({ cache: withCluster(cache, { alone: false }) })).client()
   await client.ask(
     'CLIENT ACK replica\nMSET none 1 fine 2\nMGET none fine',
     `+OK\r\n${NO_REPLICAS.replace('\r\n', ' Other keys of the command were written.\r\n')}*2\r\n$-1\r\n$1\r\n2\r\n`,

@@ -53,6 +53,19 @@ async function send({ client }: Member, commands: readonly Command[]): Promise<s
   return replies.join('')
 }
 
+/** Counts units that have written, and writes outside units. */
+function countChanges(store: Store): () => number {
+  let changes = 0
+  const count = (): void => void changes++
+  const apply = store.apply.bind(store)
+  store.apply = (...args) => {
+    if (store.unit.isOpen) store.unit.atEnd(count)
+    else count()
+    return apply(...args)
+  }
+  return () => changes
+}
+
 function contentsOf(at: Member): Promise<string> {
   return send(
     at,
@@ -74,6 +87,8 @@ function randomCommand(random: Random): Command {
     () => ['LPOP', list()],
     () => ['LMOVE', list(), list(), 'LEFT', 'RIGHT'],
     () => ['MSETNX', 's0', value(), 's1', value()],
+    () => ['MSET', string(), value().slice(0, 8), string(), value(), string(), value()],
+    () => ['DEL', string(), list()],
     () => ['COPY', 's2', 's3', 'REPLACE'],
   ]
   return (choices[randomBelow(random, choices.length)] as () => Command)()
@@ -109,6 +124,37 @@ test('random scripts and transactions in a full store do what they do with ample
     }
   }
   assert.ok(counts.all > 50 && counts.nothing > 50, JSON.stringify(counts))
+})
+
+test('the writes of a random request are one unit for replicas and for the disk', async () => {
+  for (let seed = 1; seed <= rounds(2, 20); seed++) {
+    const random = new SeededRandom(seed)
+    const at = await member(64 * LIMIT_BYTES)
+    const changes = countChanges(at.store)
+    for (let step = 0; step < 300; step++) {
+      const unit = randomUnit(random)
+      const before = changes()
+      await send(at, unit)
+      assert.ok(changes() - before <= 1, `seed ${seed}, step ${step}: ${unit.map(([name]) => name)}`)
+    }
+    assert.ok(changes() > 150)
+  }
+})
+
+test('MSET and DEL are one unit with any number of keys, also with one that needs a prefix', async () => {
+  const at = await member(64 * LIMIT_BYTES)
+  const changes = countChanges(at.store)
+  for (const count of [2, 33, 1024, 1025, 5000]) {
+    for (const last of ['last', '\0last']) {
+      const keys = [...Array.from({ length: count - 1 }, (_, i) => `key-${i}`), last]
+      const before = changes()
+      const replies = await send(at, [
+        ['MSET', ...keys.flatMap((key) => [key, 'value'])],
+        ['DEL', ...keys],
+      ])
+      assert.equal([replies, changes() - before], [`+OK\r\n:${count}\r\n`, 2])
+    }
+  }
 })
 
 test('scripts that free a little and store more stop soon above the limit, and a pop still works then', async () => {

@@ -123,9 +123,12 @@ export type PlainAccess = 'get' | 'set'
 /** A command of several operations. */
 export interface ManyOperations {
   readonly kind: 'many'
-  /** True: the operations are one transaction. False: they are executed independently. */
+  /**
+   * True: the operations are one transaction. False: reads are executed independently, and with
+   * several members the writes are one unit for each slot.
+   */
   readonly atomic: boolean
-  /** If set, the first keys may be executed in batches instead. See `key-batch.ts`. */
+  /** If set, keys may be executed in batches instead. See `key-batch.ts`. */
   readonly plain?: PlainAccess
   /**
    * Returns the operations, whose bytes may be views of the arguments. Throws `ReplyError`. A

@@ -14,7 +14,7 @@ import type { Cache } from '../../../cache/cache.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
-import { executeInParallel } from '../../requests/parallel-operations.ts'
+import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
 import type {
   Call,
   DeferredReply,
@@ -496,12 +496,12 @@ export class Dispatcher {
   }
 
   /**
-   * Executes a command of several operations: atomically, or in parallel with the operations of
-   * each slot in order. The key batch has just executed the first `executed` keys.
+   * Executes a command of several operations: as one transaction, as units if it writes, or else
+   * in parallel. The key batch has just read the first `executed` keys.
    */
   #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
     const { keyBatch, maxReplyBytes } = this.#context
-    const batched = executed > 0 && !writes ? keyBatch.takeValues() : undefined
+    const batched = executed > 0 ? keyBatch.takeValues() : undefined
     let held = executed > 0 ? keyBatch.heldBytes : 0
     const operations = action.prepare(args, this.#cache.limits).slice(executed)
     for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
@@ -525,7 +525,7 @@ export class Dispatcher {
         const reply = later === null ? this.#writerFor(silent) : later.reply
         if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
         else if (error === null) action.writeReply(reply, outcomes, args, batched)
-        else reply.error(errorText(error, operation, partly || (writes && executed > 0)))
+        else reply.error(errorText(error, operation, partly))
         later?.finish()
       } catch (fault) {
         this.#session.barrier.fail(fault)
@@ -533,6 +533,7 @@ export class Dispatcher {
     }
     if (action.atomic)
       this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
+    else if (writes) executeAsUnits(this.#cache, this.#session.clock, operations, save, finish)
     else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)
     if (!finished) later = this.#later(silent, args)
   }

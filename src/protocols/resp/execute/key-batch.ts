@@ -2,24 +2,23 @@
  * Key batch: executes the keys of MGET and MSET like pipelined GET and SET commands, without an
  * operation for each key.
  *
- * It stops at the first key that this member cannot serve at once, or after a limited amount of
- * work. The dispatcher executes the remaining keys as operations, which also report all errors.
+ * MGET stops at the first key that this member cannot serve at once, or after a limited amount of
+ * work. MSET is one atomic unit, so it writes all keys or none. The dispatcher executes the
+ * remaining keys as operations, which also report all errors.
  */
 import type { Cache, Limits } from '../../../cache/cache.ts'
 import type { BatchResponses } from '../../../cache/execute/batch-runner.ts'
 import { OperationBatch } from '../../../cache/operation.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, isCollection } from '../../../model/entry.ts'
-import { BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
+import { BATCH_CAPACITY, MAX_BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
 import type { PlainAccess } from '../commands/command.ts'
 import { entryBytes } from '../commands/outcome-reply.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { Protocol } from '../wire/reply-writer.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
-/** Commands with more keys are executed as operations, in time slices. */
-const MAX_KEYS = 1024
-/** No further batch of a command starts after this many bytes. */
+/** No further batch of MGET starts after this many bytes, and a longer MSET is no batch. */
 const MAX_BYTES = 128 * 1024
 const SLAB_BYTES = 16 * 1024
 
@@ -28,8 +27,7 @@ export class KeyBatch implements BatchResponses {
   readonly values: BufferedReply = new BufferedReply(null, SLAB_BYTES)
   /** What these values count against the limit for a reply. */
   heldBytes = 0
-  #writtenBytes = 0
-  readonly #batch = new OperationBatch()
+  readonly #batch = new OperationBatch(MAX_BATCH_CAPACITY)
 
   constructor() {
     this.#batch.anyType = true
@@ -37,17 +35,19 @@ export class KeyBatch implements BatchResponses {
 
   /** Returns the number of executed keys, from the first one on. */
   execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol, maxStaleMs: number): number {
-    this.heldBytes = this.#writtenBytes = 0
+    this.heldBytes = 0
     const step = access === 'set' ? 2 : 1
     const keys = (args.count - 1) / step
-    if (!Number.isInteger(keys) || keys > MAX_KEYS || !isWithinLimits(args, step, cache.limits)) return 0
+    if (!Number.isInteger(keys) || keys > MAX_BATCH_CAPACITY || !isWithinLimits(args, step, cache.limits)) return 0
+    if (access === 'set' && args.end(args.count - 1) - args.start(1) > MAX_BYTES) return 0
     this.values.open(protocol)
     const batch = this.#batch
     batch.buffer = args.buffer
     batch.maxStaleMs = maxStaleMs
+    batch.isUnit = access === 'set'
     let executed = 0
-    while (executed < keys && this.heldBytes + this.#writtenBytes < MAX_BYTES) {
-      batch.count = Math.min(keys - executed, BATCH_CAPACITY)
+    while (executed < keys && this.heldBytes < MAX_BYTES) {
+      batch.count = batch.isUnit ? keys : Math.min(keys - executed, BATCH_CAPACITY)
       for (let i = 0, at = 1 + executed * step; i < batch.count; i++, at += step) {
         batch.keyStart[i] = args.start(at)
         batch.keyEnd[i] = args.end(at)
@@ -80,9 +80,7 @@ export class KeyBatch implements BatchResponses {
     this.values.reply.nil()
   }
 
-  ok(written: Entry): void {
-    this.#writtenBytes += written.bytes
-  }
+  ok(): void {}
 }
 
 function isWithinLimits(args: Arguments, step: number, { maxKeyBytes, maxValueBytes }: Limits): boolean {

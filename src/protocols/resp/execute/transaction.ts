@@ -17,7 +17,7 @@ import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../..
 import type { Clock } from '../../../lib/clock.ts'
 import { forEachInSlices, TimeSlice } from '../../../lib/time-slice.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
-import { executeBySlot, worse } from '../../requests/parallel-operations.ts'
+import { executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { CROSS_SLOT, errorText, outcomeBytes, replyTooLarge } from '../commands/outcome-reply.ts'
@@ -254,11 +254,7 @@ export class TransactionRun {
   ): void {
     const { queued, from, to, refused } = part
     const { action } = queued.command
-    let error: CacheError | null = null
-    for (let i = from; i < to; i++) {
-      const own = errors[i] ?? null
-      if (own !== null && worse(own, error)) error = own
-    }
+    const error = worstOf(errors.slice(from, to))
     if (refused !== null) {
       this.#reply.error(refused)
     } else if (error !== null) {

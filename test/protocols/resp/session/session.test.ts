@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import { SteppedClock } from '../../../support/fake-clock.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { until } from '../../../support/until.ts'
-import { HeldCache, type Running, serversOf } from '../harness.ts'
+import { HeldCache, type Running, serversOf, withCluster } from '../harness.ts'
 
 const test = suite('protocols/resp/session')
 
@@ -11,7 +11,7 @@ const start = serversOf(test)
 
 async function startHeld(holds: (key: string) => boolean): Promise<{ held: HeldCache; server: Running }> {
   const held = new HeldCache(localCache().cache, holds)
-  return { held, server: await start({ cache: held.cache }) }
+  return { held, server: await start({ cache: withCluster(held.cache, { alone: false }) }) }
 }
 
 test('a pipeline is answered in order', async () => {
@@ -47,14 +47,14 @@ test('the input of other clients does not overwrite commands that start or finis
   await overwrite()
   held.release('far')
   await client.expect('$-1\r\n')
-  // The second pair waits for the first.
-  client.send('*5\r\n$4\r\nMSET\r\n$3\r\nfar\r\n$1\r\n2\r\n$3\r\nfar\r\n$1\r\n3\r\n')
-  await until(() => held.keys().length === 1, 'MSET')
+  // The second key waits for the first.
+  client.send('*3\r\n$4\r\nMGET\r\n$3\r\nfar\r\n$3\r\nfar\r\n')
+  await until(() => held.keys().length === 1, 'MGET')
   await overwrite()
   held.release('far')
   assert.equal(held.keys(), ['far'])
   held.release('far')
-  await client.expect('+OK\r\n')
+  await client.expect('*2\r\n$1\r\n1\r\n$1\r\n1\r\n')
 })
 
 test('a late reply keeps only the parts of its command that it needs', async () => {

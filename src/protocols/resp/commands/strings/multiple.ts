@@ -1,9 +1,9 @@
 /**
  * Commands on several keys.
  *
- * Except for MSETNX, they execute each key independently. So the keys can be in different slots,
- * and writes of other clients can come in between. MSET validates all pairs before it writes the
- * first one.
+ * MSETNX is one transaction. MSET and DEL are one atomic unit on a single member, and otherwise one
+ * for each slot. MSET validates all pairs before it writes the first one. The other commands read
+ * each key independently.
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import { Condition, Flag, type Flags, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
@@ -110,7 +110,7 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
     flags: ['write', 'denyoom'],
     keys: writes(PAIRED_KEYS),
     group: 'string',
-    summary: 'Sets several keys. Not atomic.',
+    summary: 'Sets several keys. With several members, atomic for the keys of each slot.',
     since: '1.0.1',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key value [key value ...]',
