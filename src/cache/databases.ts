@@ -266,15 +266,10 @@ export class Database implements Cache {
     const { code, key, keyStart, keyEnd } = operation
     const hasTwoKeys = code === Op.Rename || code === Op.Copy
     const isPlain = this.#index === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
-    if (isPlain || operation.isStored) return
-    operation.setKey(this.#stored(this.#index, key.subarray(keyStart, keyEnd)))
-    if (hasTwoKeys) operation.setValue(this.#stored(operation.targetDatabase ?? this.#index, operation.valueBytes()))
-    operation.isStored = true
-  }
-
-  #stored(database: number, key: Buffer): Buffer {
+    if (isPlain) return
     // The cache refuses empty keys.
-    return key.length === 0 && !this.#isSelected ? key : storedKey(database, key)
+    const hasEmptyKey = keyEnd === keyStart || (hasTwoKeys && operation.valueEnd === operation.valueStart)
+    if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.#index)
   }
 
   #bytes(key: Bytes): Buffer {

@@ -15,6 +15,7 @@ import { Item, ValueKind } from '../model/item.ts'
 import type { EventCode } from '../model/key-event.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../model/slot.ts'
+import { storedKey } from '../model/stored-key.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
 
@@ -290,6 +291,14 @@ export class Operation extends Item {
   /** The slot of the second key, for RENAME and COPY. */
   get secondSlot(): number {
     return (this.isStored ? slotOf : slotOfClientKey)(this.value, this.valueStart, this.valueEnd)
+  }
+
+  /** Binds the operation to a database, whichever cache executes it. */
+  storeKeys(database: number): void {
+    if (this.isStored) return
+    this.setKey(storedKey(database, this.keyBytes()))
+    if (ROWS[this.code]?.twoKeys) this.setValue(storedKey(this.targetDatabase ?? database, this.valueBytes()))
+    this.isStored = true
   }
 
   setExpiry(expiry: ExpiryMode, expiryMs: number = 0): this {

@@ -35,6 +35,11 @@ export interface ScriptEngineOptions {
   readonly log: (level: number, message: string, user: string) => void
 }
 
+/** Scripts with the same `RunTime` share one time limit, which begins with the first of them. */
+export interface RunTime {
+  startedMs: number | null
+}
+
 const NO_SHARED_MEMORY = 'Error running script, not enough memory: other scripts without keys use it.'
 
 export class ScriptEngine {
@@ -93,11 +98,18 @@ export class ScriptEngine {
    * Runs a script and returns its reply in RESP. `call` executes a command, see `ScriptHost`.
    * Errors of the script, its limits included, are replies.
    */
-  run(input: ScriptInput, call: (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer): Buffer {
+  run(
+    input: ScriptInput,
+    call: (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer,
+    time: RunTime = { startedMs: null },
+  ): Buffer {
     this.#call = call
     this.#user = input.user
-    this.#startedMs = this.#options.clock.now()
+    const isFirst = time.startedMs === null
+    time.startedMs ??= this.#options.clock.now()
+    this.#startedMs = time.startedMs
     try {
+      if (!isFirst) this.#host.isDue()
       const instance = this.#take(input.user)
       const reply = refusal(instance.compile(input.script, this.#host)) ?? instance.run(input, this.#host)
       this.#keep(instance)

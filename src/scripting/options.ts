@@ -2,7 +2,7 @@
 
 /**
  * A script is stopped if it keeps other clients waiting for longer. So this is all the time of a
- * script with keys, and of the compiler.
+ * script with keys, of the scripts of one transaction together, and of the compiler.
  */
 export const MAX_RUN_MS = 500
 /**

@@ -161,7 +161,7 @@ function worse(error: CacheError, than: CacheError | null): boolean {
  * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are in progress. `begin`
  * returns false if it has to wait for an earlier one, and is called again for the same index.
  */
-function beginEach(
+export function beginEach(
   clock: Clock,
   count: number,
   begin: (index: number, onFinish: () => void) => boolean,

@@ -57,7 +57,7 @@ test('in a cluster, BLPOP tries keys of several slots one by one, and those of o
   const atomically = cache.atomically.bind(cache)
   cache.select = () => cache
   cache.atomically = (request) => {
-    asked.push(request.keys.join('+'))
+    asked.push((request.storedKeys ?? []).join('+'))
     atomically(request)
   }
   Object.defineProperty(cache.cluster, 'alone', { value: false })

@@ -94,12 +94,30 @@ function randomCommand(random: Random): Command {
   return (choices[randomBelow(random, choices.length)] as () => Command)()
 }
 
+function evalOf(random: Random, commands: readonly Command[]): Command {
+  const script = scriptOf(random.next() < 0.5 ? 'call' : 'pcall')
+  return ['EVAL', script, `${KEYS.length}`, ...KEYS, JSON.stringify(commands)]
+}
+
+/** A command of a transaction, perhaps in a script or after commands without keys. */
+function queuedForm(random: Random, command: Command): Command[] {
+  const choices: Command[][] = [
+    [command],
+    [command],
+    [evalOf(random, [command])],
+    [['PING'], command],
+    [['PUBLISH', 'channel', 'message'], command],
+    [['SELECT', '1'], ['DEL', 'elsewhere'], ['SELECT', '0'], command],
+  ]
+  return choices[randomBelow(random, choices.length)] as Command[]
+}
+
 function randomUnit(random: Random): Command[] {
   const commands = Array.from({ length: 2 + randomBelow(random, 4) }, () => randomCommand(random))
   const form = randomBelow(random, 4)
   if (form === 0) return commands.slice(0, 1)
-  if (form === 1) return [['MULTI'], ...commands, ['EXEC']]
-  return [['EVAL', scriptOf(form === 2 ? 'call' : 'pcall'), `${KEYS.length}`, ...KEYS, JSON.stringify(commands)]]
+  if (form === 1) return [evalOf(random, commands)]
+  return [['MULTI'], ...commands.flatMap((command) => (form === 2 ? [command] : queuedForm(random, command))), ['EXEC']]
 }
 
 test('random scripts and transactions in a full store do what they do with ample memory, or nothing', async () => {

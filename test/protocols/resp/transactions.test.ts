@@ -148,6 +148,30 @@ test('commands that are not cache operations are executed in their place', async
   )
 })
 
+test('SELECT applies to the commands after it, also to scripts, and a refused one does not', async () => {
+  const client = await (await start()).client()
+  const script = 'EVAL "return redis.call(\'INCR\', KEYS[1])" 1 a'
+  for (const increment of ['INCR a', script]) {
+    await client.ask(
+      `FLUSHALL\nSELECT 1\nMULTI\nINCRBY a 5\nSELECT 0\n${increment}\nSELECT 99\nRENAME a b\nEXEC\nGET b\nSELECT 1\nGET a`,
+      [
+        `+OK\r\n+OK\r\n+OK\r\n${'+QUEUED\r\n'.repeat(5)}`,
+        '*5\r\n:5\r\n+OK\r\n:1\r\n-ERR DB index is out of range\r\n+OK\r\n$1\r\n1\r\n+OK\r\n$1\r\n5\r\n',
+      ].join(''),
+    )
+  }
+})
+
+test('a watch guards the commands after one without a key', async () => {
+  const { cache, transactions } = cacheOfCluster(() => false)
+  const client = await (await start({ cache })).client()
+  await client.ask(
+    'WATCH w\nMULTI\nPING\nSET a 1\nPUBLISH c m\nSET b 2\nEXEC',
+    `+OK\r\n+OK\r\n${'+QUEUED\r\n'.repeat(4)}*4\r\n+PONG\r\n+OK\r\n:0\r\n+OK\r\n`,
+  )
+  assert.equal(transactions, ['w a b'])
+})
+
 test('a long queue of commands that are not cache operations does not overflow the stack', async () => {
   const client = await (await start()).client()
   const count = 15_000

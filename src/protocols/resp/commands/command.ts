@@ -10,7 +10,7 @@ import type { Category } from '../../../access/index.ts'
 import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { Entry } from '../../../model/entry.ts'
-import type { Session } from '../session/session.ts'
+import type { ScriptCall, Session } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 
@@ -168,6 +168,10 @@ export interface AtomicCommand {
 export interface SessionCommand {
   readonly kind: 'direct'
   readonly run: (call: Call) => void
+  /** For SELECT: the database of the following commands. Throws `ReplyError`. */
+  readonly database?: (args: Arguments, session: Session) => number
+  /** For EVAL: what it runs. Throws `ReplyError`. */
+  readonly script?: (args: Arguments, session: Session) => ScriptCall
 }
 
 /** A command with subcommands, such as CLIENT or CONFIG. */

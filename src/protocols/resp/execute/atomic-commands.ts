@@ -1,23 +1,26 @@
 /**
  * Atomic commands: executes commands together and without interruption, as one atomic request of
  * the cache. For commands whose operations depend on earlier results, and for transactions with
- * such a command. If all keys are in one slot, the commands travel to its primary:
+ * such a command or a script. If all keys are in one slot, the commands travel to its primary:
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
- *               text writer) | u32 commands x (u32 arguments x block)
- *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | replies
+ *               text writer) | u32 commands x command
+ *     command   u8 database | block script, or empty | u32 x block: its keys, or the arguments
+ *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
-import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
+import { slotOf } from '../../../model/slot.ts'
+import { DATABASES, storedKey } from '../../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
-import type { Session, Watch } from '../session/session.ts'
+import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
 import type { Protocol, ReplyWriter } from '../wire/reply-writer.ts'
 import { CommandReply } from './command-reply.ts'
@@ -27,22 +30,42 @@ export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
 const FAILED = 2
 
+/** A command on keys. */
+export interface UnitCommand {
+  readonly command: ResolvedCommand
+  readonly args: Arguments
+  readonly database: number
+  /** For EVAL. */
+  readonly script?: PreparedScript
+}
+
 export interface AtomicCall {
   readonly session: Session
   readonly protocol: Protocol
-  readonly commands: readonly { readonly command: ResolvedCommand; readonly args: Arguments }[]
+  readonly commands: readonly UnitCommand[]
   readonly watches: readonly Watch[]
 }
 
-/** `command`: `null` for one of another member, which this one may not know. */
+/** Runs the result of `PreparedScript.encode`, and returns its reply. */
+export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
+
+/** `command` is missing in a request of another member, because this one may not know it. */
+interface Step extends Pick<UnitCommand, 'args' | 'database'> {
+  readonly command?: ResolvedCommand
+  readonly script?: Pick<PreparedScript, 'run'>
+}
+
 interface Request {
   readonly protocol: Protocol
-  readonly commands: readonly { readonly command: ResolvedCommand | null; readonly args: Arguments }[]
+  readonly commands: readonly Step[]
   readonly watches: readonly Watch[]
 }
 
+/** One reply for each command, or the first byte of a result without replies. */
+type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
+
 /** `replies` has one reply for each command. It is `null` if a watched key has changed. */
-export type AtomicDone = Done<Buffer | null>
+export type AtomicDone = Done<readonly Buffer[] | null>
 
 export class AtomicCommands {
   readonly #table: CommandTable
@@ -59,34 +82,36 @@ export class AtomicCommands {
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
-    const keys: Buffer[] = []
-    for (const { command, args } of commands)
-      for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
+    const keys = commands.flatMap((one) => keysOf(one).map((key) => storedKey(one.database, key)))
+    for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
       session.writtenSlots = null
     }
-    let result = NO_BYTES
+    const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
+    let result: Result = FAILED
     cache.atomically({
-      keys,
-      storedKeys: watches.map(({ key }) => key),
-      stores: commands.some(({ command }) => command.row.flags.includes('denyoom')),
+      keys: [],
+      storedKeys: keys,
+      stores: commands.some(
+        ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
+      ),
       ack: session.ack,
       requester: session,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        result = this.#guarded(() => this.#execute(call, cache, execute))
+        result = this.#guarded(() => this.#execute(call, cache, { execute, database: session.database, spansSlots }))
       },
       encode: () => encodeCall(call),
       onResult: (received) => {
-        result = received
+        result = decodeResult(received, commands.length)
       },
       done: (error) => {
         try {
           if (error !== null) done(error, null)
-          else if (result[0] === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
-          else done(null, result[0] === KEYS_CHANGED ? null : result.subarray(1))
+          else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+          else done(null, result === KEYS_CHANGED ? null : result)
         } catch (fault) {
           session.barrier.fail(fault)
         }
@@ -94,49 +119,36 @@ export class AtomicCommands {
     })
   }
 
-  /** Executes a request of another member. */
-  serve(reader: ByteReader, cache: Cache, execute: Execute): Buffer {
-    return this.#guarded(() => this.#serve(reader, cache, execute))
+  /** Executes a request of another member. `cache` and `execute` are those of `database`. */
+  serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
+    const unit = { execute, database, spansSlots: false }
+    return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
   /** The fault barrier within the cache, which may have locked slots and has no client here. */
-  #guarded(execute: () => Buffer): Buffer {
+  #guarded(execute: () => Result): Result {
     try {
       return execute()
     } catch (fault) {
       rethrowIfFatal(fault)
       this.#logger.error({ err: fault }, 'internal error')
-      return Buffer.of(FAILED)
+      return FAILED
     }
   }
 
-  #serve(reader: ByteReader, cache: Cache, execute: Execute): Buffer {
-    const protocol = reader.u8() as Protocol
-    const watches: Watch[] = []
-    for (let left = reader.u16(); left > 0; left--)
-      watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
-    const commands: { command: null; args: Arguments }[] = []
-    for (let left = reader.u32(); left > 0; left--) {
-      const args = new Arguments()
-      args.reset(reader.buffer)
-      for (let more = reader.u32(); more > 0; more--) {
-        const length = reader.u32()
-        const start = reader.skip(length)
-        args.add(start, start + length)
-      }
-      commands.push({ command: null, args })
-    }
-    return this.#execute({ protocol, watches, commands }, cache, execute)
-  }
-
-  #execute({ protocol, watches, commands }: Request, cache: Cache, execute: Execute): Buffer {
-    for (const watch of watches) if (!execute(requirement(watch)).requirementMet) return Buffer.of(KEYS_CHANGED)
+  #execute({ protocol, watches, commands }: Request, cache: Cache, unit: Omit<ScriptUnit, 'time'>): Result {
+    for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
     const reply = new CommandReply(protocol)
-    const replies = [Buffer.of(0)]
+    const time = { startedMs: null }
     let bytes = 0
-    for (const { command, args } of commands) {
+    return commands.map(({ command, args, database, script }) => {
+      const execute: Execute = (operation) => {
+        if (database !== unit.database) operation.storeKeys(database)
+        return unit.execute(operation)
+      }
       try {
-        executeCommand(command ?? resolveCommand(this.#table.find(args), args), args, execute, reply.writer, cache)
+        if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
+        else executeCommand(command ?? resolveCommand(this.#table.find(args), args), args, execute, reply.writer, cache)
       } catch (error) {
         writeCacheError(reply.writer, error, this.#logger)
       }
@@ -146,10 +158,16 @@ export class AtomicCommands {
         one = Buffer.from(reply.toBuffer())
       }
       bytes += one.length
-      replies.push(one)
-    }
-    return Buffer.concat(replies)
+      return one
+    })
   }
+}
+
+/** Copies of the client's keys. */
+export function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
+  const keys: Buffer[] = []
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
+  return keys
 }
 
 /** Executes a command on keys with `execute`, and writes its reply. */
@@ -204,9 +222,50 @@ function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
   const request = new ByteWriter(256).u8(COMMANDS_REQUEST).u8(protocol).u16(watches.length)
   for (const { key, ms, counter, writer } of watches) request.block(key).u48(ms).u16(counter).text(writer)
   request.u32(commands.length)
-  for (const { args } of commands) {
-    request.u32(args.count)
-    for (let i = 0; i < args.count; i++) request.block(args.buffer, args.start(i), args.end(i))
+  for (const one of commands) {
+    const { args, database, script } = one
+    const words = script === undefined ? Array.from({ length: args.count }, (_, i) => args.bytes(i)) : keysOf(one)
+    request.u8(database).block(script?.encode() ?? NO_BYTES)
+    request.u32(words.length)
+    for (const word of words) request.block(word)
   }
   return request.toBuffer()
+}
+
+function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
+  const protocol = reader.u8() as Protocol
+  const watches: Watch[] = []
+  for (let left = reader.u16(); left > 0; left--)
+    watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
+  const commands: Step[] = []
+  for (let left = reader.u32(); left > 0; left--) {
+    const database = reader.u8()
+    if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
+    const script = reader.block()
+    const args = new Arguments()
+    args.reset(reader.buffer)
+    for (let more = reader.u32(); more > 0; more--) {
+      const length = reader.u32()
+      const start = reader.skip(length)
+      args.add(start, start + length)
+    }
+    const keys = (): Buffer[] => Array.from({ length: args.count }, (_, i) => args.bytes(i))
+    const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
+    commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
+  }
+  return { protocol, watches, commands }
+}
+
+function encodeResult(result: Result): Buffer {
+  if (typeof result === 'number') return Buffer.of(result)
+  const writer = new ByteWriter(result.reduce((bytes, reply) => bytes + 4 + reply.length, 1)).u8(0)
+  for (const reply of result) writer.block(reply)
+  return writer.view()
+}
+
+function decodeResult(result: Buffer, commands: number): Result {
+  const reader = new ByteReader(result)
+  const status = reader.u8()
+  if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
+  return Array.from({ length: commands }, () => reader.block())
 }

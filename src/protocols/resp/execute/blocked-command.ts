@@ -2,6 +2,7 @@
  * Blocked command: an atomic command that is executed again after changes of its keys, until its
  * reply is not null, its time is over, or it is ended.
  */
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Timer } from '../../../lib/clock.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
@@ -54,8 +55,9 @@ export class BlockedCommand {
           }
           const tried: AtomicDone = (...result) => {
             const [error, replies] = result
-            if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
-            else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
+            const reply = replies?.[0] ?? NO_BYTES
+            if (NULL_REPLIES.some((one) => one.equals(reply))) tryNext(found)
+            else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit')
             else if (wasBlocked && error?.code === 'TRY_AGAIN')
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
             else {
@@ -86,7 +88,7 @@ export class BlockedCommand {
     this.#timer?.cancel()
     const reply = error !== null ? `-${error}\r\n` : this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
     void this.#stop().then(async (isDone) => {
-      if (!isDone && !(await succeedsAtLast?.())) this.#done(null, Buffer.from(reply))
+      if (!isDone && !(await succeedsAtLast?.())) this.#done(null, [Buffer.from(reply)])
     })
   }
 }
@@ -96,7 +98,7 @@ export class BlockedCommand {
  * slots. Each part runs at its primary. As one command, it would fetch the whole lists.
  */
 function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
-  const [{ command, args }] = call.commands as [AtomicCall['commands'][0]]
+  const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
   const [first, last] = command.row.keys
   const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
   if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
@@ -105,10 +107,10 @@ function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
     const part = new Arguments()
     part.reset(args.buffer)
     for (const at of [0, first + i, args.count - 1]) part.add(args.start(at), args.end(at))
-    return { ...call, commands: [{ command, args: part }] }
+    return { ...call, commands: [{ command, args: part, database }] }
   })
 }
 
-function isWrongType(replies: Buffer | null): boolean {
-  return replies?.subarray(0, WRONG_TYPE.length).equals(WRONG_TYPE) === true
+function isWrongType(reply: Buffer): boolean {
+  return reply.subarray(0, WRONG_TYPE.length).equals(WRONG_TYPE)
 }

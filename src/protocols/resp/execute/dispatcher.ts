@@ -340,6 +340,7 @@ export class Dispatcher {
       gone: () => this.#closed,
       maxReplyBytes: this.#context.maxReplyBytes,
       atomic: this.#context.atomic,
+      count: ({ id }) => this.#commandStats.count(id),
       runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
       done: () => later.finish(),
     }).run()
@@ -542,12 +543,13 @@ export class Dispatcher {
   #executeAtomically(command: ResolvedCommand, timeoutMs: number | undefined, args: Arguments, silent: boolean): void {
     const { reply, finish } = this.#later(silent, args)
     const session = this.#session
-    const call: AtomicCall = { session, protocol: session.protocol, commands: [{ command, args }], watches: [] }
+    const { protocol, database } = session
+    const call: AtomicCall = { session, protocol, commands: [{ command, args, database }], watches: [] }
     const done: AtomicDone = (error, replies) => {
       this.#blocked = null
       if (error !== null) reply.error(errorText(error, Op.Get))
       // `replies` is null only for a call with watched keys.
-      else if (replies !== null) reply.raw(replies)
+      else for (const one of replies ?? []) reply.raw(one)
       finish()
     }
     if (timeoutMs === undefined) this.#context.atomic.run(call, done)
@@ -571,7 +573,6 @@ export class Dispatcher {
    */
   #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
     const { command, args } = queued
-    this.#commandStats.count(command.id)
     let complete = true
     try {
       complete = runDirect(command, { args, session: this.#session, cache: this.#session.guardedCache, reply }, done)

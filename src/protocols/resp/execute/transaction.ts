@@ -1,31 +1,35 @@
 /**
  * Transaction: what MULTI has queued, and how EXEC executes it.
  *
- * The operations of the queue become one `cache.transact`, with the watched keys as requirements in
- * front: nothing comes in between. In a cluster, a queue with keys of several slots is executed
- * slot by slot if no key is watched and no command needs two slots. Errors of one slot take the
- * place of its replies.
+ * The commands on keys and the scripts with keys are one unit, with the watched keys as
+ * requirements in front: nothing comes in between. In a cluster, a unit with keys of several slots
+ * is executed slot by slot if no key is watched and no command needs two slots. Errors of one slot
+ * take the place of its replies.
  *
- * Commands that are no operations on keys, such as PUBLISH, divide the queue: what is before them
- * is executed first.
+ * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
+ * their reply is due, so after the unit. Only the few that `divides` names end a unit.
  *
  * Values that would make the reply larger than the limit of a connection are left out: an error
  * takes their place.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
-import { forEachInSlices, TimeSlice } from '../../../lib/time-slice.ts'
+import { TimeSlice } from '../../../lib/time-slice.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
-import { executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
-import type { SavedOutcome } from '../commands/command.ts'
+import { slotOfClientKey } from '../../../model/slot.ts'
+import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
+import type { SavedOutcome, SessionCommand } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
+import { keyAfter } from '../commands/key-positions.ts'
 import { CROSS_SLOT, errorText, outcomeBytes, replyTooLarge } from '../commands/outcome-reply.ts'
+import { writeScriptReply } from '../commands/server/scripting.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
-import { type AtomicCommands, requirement } from './atomic-commands.ts'
+import { type AtomicCommands, keysOf, requirement, type UnitCommand } from './atomic-commands.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
 export interface Queued {
@@ -37,18 +41,32 @@ export interface Queued {
 /** Runs a command that is no operation; `done` may be called at once. */
 export type RunDirect = (queued: Queued, reply: ReplyWriter, done: () => void) => void
 
+/** A command of a unit, and its position in the queue. */
+interface Member extends UnitCommand {
+  readonly index: number
+}
+
 /**
- * A queued key command and where its operations are in the transaction; `refused` when there are
+ * A command of a unit and where its operations are in the transaction; `refused` when there are
  * none because it makes no sense.
  */
 interface Part {
-  readonly queued: Queued
+  readonly member: Member
   readonly from: number
   readonly to: number
   readonly refused: string | null
   /** The command is atomic and has keys of several slots. */
   readonly spansSlots: boolean
 }
+
+/** The commands that were collected for the next unit, and the database after the last one. */
+interface Unit {
+  readonly members: Member[]
+  database: number
+}
+
+/** Ends a step. False: the reply of EXEC is complete. */
+type Next = (goOn: boolean) => void
 
 export interface TransactionOptions {
   readonly queue: readonly Queued[]
@@ -65,6 +83,8 @@ export interface TransactionOptions {
   readonly severalSlots: boolean
   /** Gives an operation what the client has said about all of its. */
   readonly adapt: (operation: Operation) => void
+  /** Counts a call of a script, or of a command that is no operation. */
+  readonly count: (command: ResolvedCommand) => void
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
   readonly done: () => void
@@ -79,6 +99,9 @@ export interface TransactionOptions {
 /** What a reply without a value may take, which each has a right to. */
 const SMALL_REPLY_BYTES = 128
 
+/** Commands without keys on which the following commands depend. */
+const PREPARING: ReadonlySet<string> = new Set(['auth', 'hello', 'client|ack', 'script|load', 'debug'])
+
 export class TransactionRun {
   readonly #options: TransactionOptions
   readonly #queue: readonly Queued[]
@@ -86,8 +109,15 @@ export class TransactionRun {
   readonly #turn: TimeSlice
   /** Room for values, in addition to the small reply that every command may have. */
   readonly #maxHeldBytes: number
+  /** The next command to answer, and the end of those that were collected for units. */
   #at = 0
+  #end = 0
+  /** `null` while replies are written. */
+  #unit: Unit | null
+  /** The first unit has been executed, and the reply of EXEC has begun. */
   #begun = false
+  /** By position in the queue: writes the reply of a command of a unit. */
+  readonly #replies = new Map<number, () => void>()
   /** Bytes of values that are, or will be, in the reply. */
   #held = 0
 
@@ -95,6 +125,7 @@ export class TransactionRun {
     this.#options = options
     this.#queue = options.queue
     this.#reply = options.reply
+    this.#unit = { members: [], database: options.session.database }
     this.#turn = new TimeSlice(options.clock)
     this.#maxHeldBytes = Math.max(0, options.maxReplyBytes - options.queue.length * SMALL_REPLY_BYTES)
   }
@@ -129,48 +160,117 @@ export class TransactionRun {
     }
   }
 
-  #step(next: (goOn: boolean) => void): void {
-    const queued = this.#queue[this.#at]
-    if (this.#begun && queued !== undefined && !isOnKeys(queued.command)) {
-      this.#at++
-      this.#direct(queued, next)
+  #step(next: Next): void {
+    if (this.#unit !== null) {
+      this.#collect(this.#unit, next)
       return
     }
-    const rest = this.#queue.slice(this.#at)
-    const end = rest.findIndex(({ command }) => !isOnKeys(command))
-    const commands = end < 0 ? rest : rest.slice(0, end)
-    if (commands.some(({ command }) => command.action.kind === 'atomic')) this.#executeAtomically(commands, next)
-    else this.#transact(next)
+    const queued = this.#queue[this.#at] as Queued
+    if (this.#at === this.#end && !divides(queued)) {
+      this.#unit = { members: [], database: this.#options.session.database }
+      next(true)
+      return
+    }
+    const writeReply = this.#replies.get(this.#at)
+    this.#replies.delete(this.#at++)
+    this.#end = Math.max(this.#end, this.#at)
+    if (writeReply === undefined) this.#direct(queued, next)
+    else {
+      writeReply()
+      next(true)
+    }
+  }
+
+  /** Adds commands to the unit, and executes it when it is complete. A script ends the step. */
+  #collect(unit: Unit, next: Next): void {
+    for (
+      let queued = this.#queue[this.#end];
+      queued !== undefined && !divides(queued);
+      queued = this.#queue[this.#end]
+    ) {
+      const { command, args } = queued
+      const { action } = command
+      const member = { command, args, database: unit.database, index: this.#end++ }
+      if (isOnKeys(command)) unit.members.push(member)
+      else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
+      else if (action.kind === 'direct' && action.script !== undefined) {
+        this.#addScript(unit, member, action.script, next)
+        return
+      }
+    }
+    this.#unit = null
+    const { members } = unit
+    const watches = this.#begun ? [] : this.#options.watches
+    if (members.some(({ command, script }) => script !== undefined || command.action.kind === 'atomic'))
+      this.#executeAtomically(members, watches, next)
+    else this.#transact(members, watches, next)
+  }
+
+  #select(unit: Unit, databaseOf: NonNullable<SessionCommand['database']>, args: Arguments): void {
+    try {
+      unit.database = databaseOf(args, this.#options.session)
+    } catch (error) {
+      // The command fails again when its reply is due.
+      if (!(error instanceof ReplyError)) throw error
+    }
+  }
+
+  #addScript(unit: Unit, member: Member, callOf: NonNullable<SessionCommand['script']>, next: Next): void {
+    const { session, count } = this.#options
+    count(member.command)
+    try {
+      session.server.scripts.prepare(callOf(member.args, session), (script) => {
+        if (Buffer.isBuffer(script)) this.#replies.set(member.index, () => writeScriptReply(this.#reply, script))
+        else unit.members.push({ ...member, script })
+        next(true)
+      })
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error
+      this.#replies.set(member.index, () => this.#reply.error(error.message, error.encoding))
+      next(true)
+    }
+  }
+
+  /** A unit has been executed, so its replies are next. */
+  #executed(next: Next): void {
+    if (!this.#begun) this.#reply.array(this.#queue.length)
+    this.#begun = true
+    next(true)
   }
 
   /** Executes commands of which one depends on the results of its operations. */
-  #executeAtomically(commands: readonly Queued[], next: (goOn: boolean) => void): void {
-    const first = !this.#begun
-    this.#begun = true
-    this.#at += commands.length
-    const { session, watches } = this.#options
+  #executeAtomically(members: readonly Member[], watches: readonly Watch[], next: Next): void {
+    const { session, clock, atomic } = this.#options
     const reply = this.#reply
-    this.#options.atomic.run(
-      { session, protocol: reply.protocol, commands, watches: first ? watches : [] },
-      (error, replies) => {
-        if (first && error !== null) {
-          reply.error(errorText(error, Op.Get))
-          next(false)
-        } else if (error === null && replies === null) {
-          reply.nilArray()
-          next(false)
-        } else {
-          if (first) reply.array(this.#queue.length)
-          if (error !== null) for (const _ of commands) reply.error(errorText(error, Op.Get))
-          else if (replies !== null) reply.raw(replies)
-          this.#held += replies?.length ?? 0
-          next(true)
-        }
-      },
-    )
+    const groups = watches.length > 0 || this.#cache.cluster.alone ? [members] : bySlot(members)
+    let isAborted = false
+    const begin = (group: number, onFinish: () => void): boolean => {
+      const commands = groups[group] as readonly Member[]
+      atomic.run({ session, protocol: reply.protocol, commands, watches }, (error, replies) => {
+        isAborted = replies === null && !this.#begun && groups.length === 1
+        if (isAborted && error === null) reply.nilArray()
+        else if (isAborted && error !== null) reply.error(errorText(error, Op.Get))
+        for (const [i, member] of commands.entries()) this.#keepReply(member, error, replies?.[i] ?? NO_BYTES)
+        onFinish()
+      })
+      return true
+    }
+    beginEach(clock, groups.length, begin, () => (isAborted ? next(false) : this.#executed(next)))
   }
 
-  #direct(queued: Queued, next: (goOn: boolean) => void): void {
+  #keepReply({ index, script }: Member, error: CacheError | null, bytes: Buffer): void {
+    const reply = this.#reply
+    if (error !== null) this.#replies.set(index, () => reply.error(errorText(error, Op.Get)))
+    else if (bytes.length > SMALL_REPLY_BYTES && this.#held + bytes.length > this.#maxHeldBytes)
+      this.#replies.set(index, () => reply.error(replyTooLarge(this.#options.maxReplyBytes)))
+    else {
+      this.#held += bytes.length
+      this.#replies.set(index, () => (script === undefined ? reply.raw(bytes) : writeScriptReply(reply, bytes)))
+    }
+  }
+
+  #direct(queued: Queued, next: Next): void {
+    this.#options.count(queued.command)
     const roomBytes = Math.max(SMALL_REPLY_BYTES, this.#maxHeldBytes - this.#held)
     const part = new BufferedReply(this.#reply.errors).open(this.#reply.protocol, roomBytes)
     this.#options.runDirect(queued, part.reply, () => {
@@ -185,21 +285,12 @@ export class TransactionRun {
     })
   }
 
-  /**
-   * Everything up to the next command that is no operation; the first time with the watched keys in
-   * front.
-   */
-  #transact(next: (goOn: boolean) => void): void {
+  /** Executes commands whose operations are known in advance. */
+  #transact(members: readonly Member[], watches: readonly Watch[], next: Next): void {
     const first = !this.#begun
-    this.#begun = true
-    const operations = first ? this.#options.watches.map(requirement) : []
+    const operations = watches.map(requirement)
     const required = operations.length
-    const parts: Part[] = []
-    for (; this.#at < this.#queue.length; this.#at++) {
-      const queued = this.#queue[this.#at] as Queued
-      if (!isOnKeys(queued.command)) break
-      parts.push(prepare(queued, operations, this.#cache))
-    }
+    const parts = members.map((member) => prepare(member, operations, this.#options.session))
     for (let i = required; i < operations.length; i++) this.#options.adapt(operations[i] as Operation)
     for (let i = 0; i < required; i++) (operations[i] as Operation).skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -219,12 +310,9 @@ export class TransactionRun {
         next(false)
         return
       }
-      if (first) this.#reply.array(this.#queue.length)
-      const writeReply = (part: Part): boolean => {
-        this.#writeReply(part, operations, outcomes, lost, errors)
-        return !this.#options.gone()
-      }
-      forEachInSlices(this.#options.clock, parts, writeReply, () => next(true))
+      for (const part of parts)
+        this.#replies.set(part.member.index, () => this.#writeReply(part, operations, outcomes, lost, errors))
+      this.#executed(next)
     }
     const executed = (error: CacheError | null): void => {
       if (first && error !== null) {
@@ -252,8 +340,8 @@ export class TransactionRun {
     lost: ReadonlySet<number>,
     errors: readonly (CacheError | null)[],
   ): void {
-    const { queued, from, to, refused } = part
-    const { action } = queued.command
+    const { member, from, to, refused } = part
+    const { action } = member.command
     const error = worstOf(errors.slice(from, to))
     if (refused !== null) {
       this.#reply.error(refused)
@@ -263,14 +351,14 @@ export class TransactionRun {
     } else if (lost.size > 0 && isAnyOf(lost, from, to)) {
       this.#reply.error(replyTooLarge(this.#options.maxReplyBytes))
     } else if (action.kind === 'many') {
-      action.writeReply(this.#reply, outcomes.slice(from, to), queued.args)
+      action.writeReply(this.#reply, outcomes.slice(from, to), member.args)
     } else if (action.kind === 'one') {
       const outcome = outcomes[from] as SavedOutcome
       if (outcome.error !== null) {
         const failure = new CacheError(outcome.error, ERRORS[outcome.error].meaning)
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
-        action.writeReply(this.#reply, outcome, queued.args, action.needsTime === true ? this.#cache.nowMs : 0)
+        action.writeReply(this.#reply, outcome, member.args, action.needsTime === true ? this.#cache.nowMs : 0)
       }
     }
   }
@@ -293,9 +381,27 @@ function isOnKeys({ action }: ResolvedCommand): boolean {
   return action.kind === 'one' || action.kind === 'many' || action.kind === 'atomic'
 }
 
+/**
+ * Whether a command ends a unit. It cannot be a part of one, and must keep its place between the
+ * commands on keys: it may use any key, or the following commands depend on it.
+ */
+function divides({ command, args }: Queued): boolean {
+  const { action, row, reads, writes, name } = command
+  if (action.kind === 'direct' && action.script !== undefined) return keyAfter(row, args, 0) === 0
+  return !isOnKeys(command) && (reads || writes || PREPARING.has(name))
+}
+
+/** One group for each slot if the unit has only scripts and plain commands, on one slot each. */
+function bySlot(members: readonly Member[]): (readonly Member[])[] {
+  const slots = members.map((member) => [...new Set(keysOf(member).map((key) => slotOfClientKey(key)))])
+  if (members.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1)) return [members]
+  return [...Map.groupBy(members, (_, i) => slots[i]?.[0]).values()]
+}
+
 /** Puts the command's operations behind those there are. */
-function prepare(queued: Queued, operations: Operation[], cache: Cache): Part {
-  const { command, args } = queued
+function prepare(member: Member, operations: Operation[], session: Session): Part {
+  const { command, args, database } = member
+  const { cache } = session
   const { action } = command
   const from = operations.length
   try {
@@ -306,11 +412,12 @@ function prepare(queued: Queued, operations: Operation[], cache: Cache): Part {
     } else if (action.kind === 'many') {
       for (const operation of action.prepare(args, cache.limits)) operations.push(operation)
     }
+    if (database !== session.database) for (const operation of operations.slice(from)) operation.storeKeys(database)
     const atomic = action.kind === 'one' || (action.kind === 'many' && action.atomic)
     const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from))
-    return { queued, from, to: operations.length, refused: null, spansSlots }
+    return { member, from, to: operations.length, refused: null, spansSlots }
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error
-    return { queued, from, to: from, refused: error.message, spansSlots: false }
+    return { member, from, to: from, refused: error.message, spansSlots: false }
   }
 }

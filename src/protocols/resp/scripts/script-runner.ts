@@ -22,12 +22,12 @@ import { type CommandTable, type ResolvedCommand, resolveCommand } from '../comm
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
-import { type AtomicCommands, COMMANDS_REQUEST, executeCommand } from '../execute/atomic-commands.ts'
+import { type AtomicCommands, COMMANDS_REQUEST, executeCommand, type ServeScript } from '../execute/atomic-commands.ts'
 import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
 import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
 import { TransactionRun } from '../execute/transaction.ts'
-import type { ScriptCall, Scripts, Session } from '../session/session.ts'
+import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ScriptCache } from './script-cache.ts'
@@ -102,27 +102,20 @@ export class ScriptRunner implements Scripts {
     const { atomic, cache } = options
     cache.handleAtomic((request, keys, execute, database) => {
       if (request[0] === COMMANDS_REQUEST)
-        return atomic.serve(new ByteReader(request, 1), cache.select(database), execute)
-      try {
-        return this.#serve(new ByteReader(request), keys, execute, database)
-      } catch (error) {
-        return this.#failure(error)
-      }
+        return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
+      return this.#serve(request, keys, { execute, database, spansSlots: false, time: { startedMs: null } })
     })
   }
 
   run(call: ScriptCall, done: (reply: Buffer) => void): void {
-    const sha = call.isSha ? call.script.toString('latin1').toLowerCase() : ''
-    const known = call.isSha ? this.#options.scripts.get(sha) : this.#compiled(call.script, call.session)
-    if (known !== undefined) {
-      this.#run(known, call, done)
-      return
-    }
-    const found = (script: Script | undefined): void => {
-      if (script === undefined) done(errorReply('NOSCRIPT No matching script. Please use EVAL.'))
-      else this.#run(script, call, done)
-    }
-    this.#find(sha, call.session.barrier.around(found))
+    this.#admit(call, done, (input, readOnly) => {
+      if (call.keys.length === 0) this.#runInSlices(call.session, input, readOnly, done)
+      else this.#runAsUnit(call, this.#prepared(call.session, input, readOnly), done)
+    })
+  }
+
+  prepare(call: ScriptCall, done: (script: PreparedScript | Buffer) => void): void {
+    this.#admit(call, done, (input, readOnly) => done(this.#prepared(call.session, input, readOnly)))
   }
 
   load(body: Buffer, session: Session, done: (sha: string) => void): void {
@@ -165,61 +158,77 @@ export class ScriptRunner implements Scripts {
     return scripts.keep(body)
   }
 
-  #run(script: Script, call: ScriptCall, done: (reply: Buffer) => void): void {
-    const { engine } = this.#options
-    const { session, keys, args } = call
-    const { cache } = session
-    const { flags } = script
-    if (session.server.cluster && flags?.has('no-cluster')) {
-      done(errorReply("ERR Can not run script on cluster, 'no-cluster' flag is set."))
-      return
-    }
-    if (call.readOnly && flags?.has('no-writes') === false) {
-      done(errorReply('ERR Can not execute a script with write flag using *_ro command.'))
-      return
-    }
-    const readOnly = call.readOnly || flags?.has('no-writes') === true
-    if (!readOnly && flags?.has('allow-oom') === false && cache.cluster.alone && !cache.hasRoom) {
-      done(errorReply("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"))
-      return
-    }
-    const input = { script, user: nameOf(session), keys, args, protocol: session.protocol }
-    if (!readOnly) {
-      session.writes(cache)
-      session.writtenSlots = null
-    }
-    if (keys.length === 0) {
-      const writer = new ScriptWriter(session)
-      const client = this.#clientOf({ session, readOnly, atomic: null, writer })
-      const finish = (reply: Buffer): void => {
-        if (writer.hasWritten) cache.cluster.sync((error) => done(error === null ? reply : this.#failure(error)))
-        else done(reply)
+  /** Finds the script of a call, and checks that it may run. `refuse` gets an error reply. */
+  #admit(
+    { session, script: given, isSha, keys, args, readOnly: isReadCommand }: ScriptCall,
+    refuse: (reply: Buffer) => void,
+    admit: (input: ScriptInput, readOnly: boolean) => void,
+  ): void {
+    const found = (script: Script | undefined): void => {
+      if (script === undefined) {
+        refuse(errorReply('NOSCRIPT No matching script. Please use EVAL.'))
+        return
       }
-      engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
-      return
+      const refusal = refusalOf(script, session, isReadCommand)
+      if (refusal !== null) {
+        refuse(errorReply(refusal))
+        return
+      }
+      const readOnly = isReadCommand || script.flags?.has('no-writes') === true
+      if (!readOnly) {
+        session.writes(session.cache)
+        session.writtenSlots = null
+      }
+      admit({ script, user: nameOf(session), keys, args, protocol: session.protocol }, readOnly)
     }
+    const sha = isSha ? given.toString('latin1').toLowerCase() : ''
+    const known = isSha ? this.#options.scripts.get(sha) : this.#compiled(given, session)
+    if (known !== undefined) found(known)
+    else this.#find(sha, session.barrier.around(found))
+  }
+
+  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer) => void): void {
+    const writer = new ScriptWriter(session)
+    const client = this.#clientOf({ session, readOnly, atomic: null, writer })
+    const finish = (reply: Buffer): void => {
+      if (writer.hasWritten) session.cache.cluster.sync((error) => done(error === null ? reply : this.#failure(error)))
+      else done(reply)
+    }
+    this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
+  }
+
+  #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer) => void): void {
     let reply = NO_BYTES
-    const { tracking } = session
-    cache.atomically({
+    const slot = slotOfClientKey(keys[0] as Buffer)
+    const spansSlots = keys.some((key) => slotOfClientKey(key) !== slot)
+    session.cache.atomically({
       keys,
-      stores: !readOnly,
+      stores: !script.readOnly,
       ack: session.ack,
       requester: session,
       timing: session.timing,
-      origin: tracking?.origin ?? '',
+      origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        reply = this.#runAtomically(input, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })
+        reply = script.run({ execute, database: session.database, spansSlots, time: { startedMs: null } })
       },
-      encode: () => {
-        // Another member does not say which of the keys the script has read.
-        for (const key of keys) tracking?.remember(key.toString('latin1'))
-        return encodeRequest(input, readOnly)
-      },
+      encode: script.encode,
       onResult: (result) => {
         reply = result
       },
       done: (error) => done(error === null ? reply : errorReply(errorText(error, Op.Get))),
     })
+  }
+
+  #prepared(session: Session, input: ScriptInput, readOnly: boolean): PreparedScript {
+    return {
+      readOnly,
+      run: (unit) => this.#runAtomically(session, input, readOnly, unit),
+      encode: () => {
+        // Another member does not say which of the keys the script has read.
+        for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
+        return encodeRequest(input, readOnly)
+      },
+    }
   }
 
   #clientOf(context: Context): ScriptClient {
@@ -240,41 +249,49 @@ export class ScriptRunner implements Scripts {
   }
 
   /** Runs a script that another member has sent. */
-  #serve(reader: ByteReader, keys: readonly Buffer[], execute: Execute, database: number): Buffer {
-    const { scripts } = this.#options
-    const readOnly = reader.u8() === 1
-    const protocol = reader.u8() as Protocol
-    const script = scripts.keep(reader.block())
-    const args: Buffer[] = []
-    for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
-    const user = reader.text()
-    const session = this.#options.session(user)
-    session.select(database)
-    return this.#runAtomically(
-      { script, user, keys, args, protocol },
-      { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } },
-    )
-  }
-
-  #runAtomically(input: ScriptInput, context: Context): Buffer {
+  readonly #serve: ServeScript = (request, keys, unit) => {
     try {
-      return this.#options.engine.run(input, (memory, start, end, protocol) =>
-        this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol),
-      )
+      const reader = new ByteReader(request)
+      const readOnly = reader.u8() === 1
+      const protocol = reader.u8() as Protocol
+      const script = this.#options.scripts.keep(reader.block())
+      const args: Buffer[] = []
+      for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
+      const user = reader.text()
+      return this.#runAtomically(this.#options.session(user), { script, user, keys, args, protocol }, readOnly, unit)
     } catch (error) {
       return this.#failure(error)
     }
   }
 
+  #runAtomically(session: Session, input: ScriptInput, readOnly: boolean, unit: ScriptUnit): Buffer {
+    const atomic = { execute: unit.execute, mayUse: this.#usable(input.keys, unit.spansSlots) }
+    const context = { session, readOnly, atomic }
+    // A transaction executes SELECT after its unit.
+    const { database } = session
+    if (unit.database !== database) session.select(unit.database)
+    try {
+      return this.#options.engine.run(
+        input,
+        (memory, start, end, protocol) =>
+          this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol),
+        unit.time,
+      )
+    } catch (error) {
+      return this.#failure(error)
+    } finally {
+      if (unit.database !== database) session.select(database)
+    }
+  }
+
   /**
-   * The keys that an atomic script may use: if the declared keys are in one slot, all keys of this
+   * The keys that an atomic script may use: if its request has keys of one slot, all keys of this
    * slot, else only the declared ones. With a single member, all keys.
    */
-  #usable(keys: readonly Buffer[]): Atomic['mayUse'] {
+  #usable(keys: readonly Buffer[], spansSlots: boolean): Atomic['mayUse'] {
     const { cache } = this.#options
-    const [first] = keys as [Buffer]
-    const slot = slotOfClientKey(first)
-    if (keys.every((key) => slotOfClientKey(key) === slot))
+    const slot = slotOfClientKey(keys[0] as Buffer)
+    if (!spansSlots)
       return (args, i) => slotOfClientKey(args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
     const declared = new Set(keys.map((key) => key.toString('latin1')))
     return (args, i) => declared.has(args.text(i, 'latin1')) || cache.cluster.alone
@@ -335,6 +352,7 @@ export class ScriptRunner implements Scripts {
           gone: () => false,
           maxReplyBytes,
           atomic: this.#options.atomic,
+          count: () => {},
           runDirect: () => {},
           done: () => {
             const bytes = reply.toBuffer()
@@ -358,6 +376,17 @@ export class ScriptRunner implements Scripts {
     writeCacheError(reply.writer, error, this.#options.logger)
     return reply.toBuffer()
   }
+}
+
+/** Why the flags of a script forbid this call, or `null`. `isReadCommand`: it is EVAL_RO. */
+function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand: boolean): string | null {
+  if (flags === null) return null
+  if (server.cluster && flags.has('no-cluster')) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
+  if (flags.has('no-writes')) return null
+  if (isReadCommand) return 'ERR Can not execute a script with write flag using *_ro command.'
+  if (!flags.has('allow-oom') && cache.cluster.alone && !cache.hasRoom)
+    return "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
+  return null
 }
 
 /** The arguments of `redis.call`, see `ScriptHost.call`. */

@@ -6,10 +6,11 @@
  */
 
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
-import type { Cache } from '../../../cache/cache.ts'
+import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../model/timing.ts'
+import type { RunTime } from '../../../scripting/index.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -112,10 +113,33 @@ export interface ScriptCall {
   readonly readOnly: boolean
 }
 
+/** The atomic request in which a script with keys runs. */
+export interface ScriptUnit {
+  readonly execute: Execute
+  readonly database: number
+  /** The request has keys of several slots, so other members provide only declared keys. */
+  readonly spansSlots: boolean
+  readonly time: RunTime
+}
+
+/** A script with keys that has been found and may run. */
+export interface PreparedScript {
+  readonly readOnly: boolean
+  /** Returns the reply in RESP. */
+  run(unit: ScriptUnit): Buffer
+  /** The script and its arguments, without its keys, for another member. */
+  encode(): Buffer
+}
+
 /** What the script commands need. */
 export interface Scripts {
   /** Runs a script. `done` gets its reply in RESP, during this call or later. */
   run(call: ScriptCall, done: (reply: Buffer) => void): void
+  /**
+   * For a script with keys in a transaction. `done` gets the script or an error reply, during this
+   * call or later. Throws `ReplyError` if the script cannot be compiled.
+   */
+  prepare(call: ScriptCall, done: (script: PreparedScript | Buffer) => void): void
   /**
    * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
    * be compiled or there is no room.

@@ -10,11 +10,19 @@ import { AtomicCommands } from '../../../../src/protocols/resp/execute/atomic-co
 const test = suite('atomic commands')
 
 test('a command that only a later release knows gets an error', () => {
-  const request = new ByteWriter().u8(2).u16(0).u32(1).u32(2).block(Buffer.from('NEWCOMMAND')).block(Buffer.from('k'))
+  const request = new ByteWriter()
+    .u8(2)
+    .u16(0)
+    .u32(1)
+    .u8(0)
+    .u32(0)
+    .u32(2)
+    .block(Buffer.from('NEWCOMMAND'))
+    .block(Buffer.from('k'))
   const commands = new AtomicCommands(new CommandTable(COMMANDS), SILENT, 2 ** 20)
   const execute = (): never => assert.unreachable('it was executed') as never
-  const result = commands.serve(new ByteReader(request.toBuffer()), {} as Cache, execute)
-  assert.match(result.toString('latin1', 1), /^-ERR unknown command 'NEWCOMMAND'/)
+  const result = commands.serve(new ByteReader(request.toBuffer()), {} as Cache, 0, execute, execute)
+  assert.match(result.toString('latin1', 5), /^-ERR unknown command 'NEWCOMMAND'/)
 })
 
 test.run()

@@ -131,6 +131,27 @@ test('a script in a transaction runs in its turn', () =>
     [['EXEC'], '*3\r\n+OK\r\n:2\r\n$1\r\n2\r\n'],
   ]))
 
+test('a script that cannot run fails in its place, and one that the transaction has loaded runs', () => {
+  const sha = hash('sha1', 'return 7')
+  return conversation([
+    [['MULTI'], '+OK\r\n'],
+    [['EVALSHA', sha, '1', 'a'], '+QUEUED\r\n'],
+    [['EVAL', 'return 1', '1.0', 'a'], '+QUEUED\r\n'],
+    [['SCRIPT', 'LOAD', 'return 7'], '+QUEUED\r\n'],
+    [['EVALSHA', sha, '1', 'a'], '+QUEUED\r\n'],
+    [
+      ['EXEC'],
+      `*4\r\n-NOSCRIPT No matching script. Please use EVAL.\r\n-ERR value is not an integer or out of range\r\n$40\r\n${sha}\r\n:7\r\n`,
+    ],
+  ])
+})
+
+test('the scripts of a transaction share one time limit', async () => {
+  const client = await (await start()).client()
+  client.send('MULTI\r\nEVAL "while true do end" 1 a\r\nEVAL "return 1" 1 a\r\nECHO end\r\nEXEC\r\n')
+  assert.match(await client.readTo('end\r\n'), /\*3\r\n(-ERR [^\r]*\r\n){2}\$3/)
+})
+
 /** Three members with a server each. `users` is their ACL file. */
 async function withMembers(
   run: (asks: readonly Ask[], cluster: CacheCluster) => Promise<void>,
@@ -185,6 +206,24 @@ test('members: a key of another slot is refused, unless it was declared', () =>
       assert.is(await ask('EVAL', "return redis.pcall('get', 'other')", '1', '{key}'), refusal)
       assert.is(await ask('EVAL', "return redis.pcall('get', 'other')", '2', '{key}', '{second}'), refusal)
       assert.is(await ask('EVAL', "return redis.pcall('get', KEYS[1] .. ':undeclared')", '1', '{key}'), '$-1\r\n')
+    }
+  }))
+
+test('members: a script in a transaction has its slot, or only its keys if several slots are locked', () =>
+  withMembers(async (asks) => {
+    const script = ['EVAL', "return {redis.call('incr', KEYS[1]), redis.pcall('get', '{a}more')}", '1', '{a}']
+    const refusal = '-ERR Script attempted to access a non local key in a cluster node\r\n'
+    for (const ask of asks) {
+      const exec = async (): Promise<string> => {
+        const queue = [['SET', '{a}', '1'], ['SELECT', '2'], ['SET', '{a}', '5'], script, ['DEL', 'b'], ['SELECT', '0']]
+        for (const command of [['MULTI'], ...queue]) await ask(...command)
+        return ask('EXEC')
+      }
+      const replies = (more: string): string => `*6\r\n+OK\r\n+OK\r\n+OK\r\n*2\r\n:6\r\n${more}:0\r\n+OK\r\n`
+      assert.is(await exec(), replies('$-1\r\n'))
+      await ask('WATCH', 'b')
+      assert.is(await exec(), replies(refusal))
+      assert.is(await ask('GET', '{a}'), '$1\r\n1\r\n')
     }
   }))
 

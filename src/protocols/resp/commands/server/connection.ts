@@ -4,6 +4,8 @@
 import { DEFAULT_USER } from '../../../../access/index.ts'
 import { AckMode } from '../../../../cache/operation.ts'
 import { DATABASES } from '../../../../model/stored-key.ts'
+import type { Session } from '../../session/session.ts'
+import type { Arguments } from '../../wire/arguments.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import { NO_KEY } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
@@ -108,11 +110,9 @@ export const CONNECTION_COMMANDS: readonly CommandRow[] = [
     syntax: 'index',
     action: {
       kind: 'direct',
+      database: selectedDatabase,
       run: ({ args, session, reply }) => {
-        const database = readIndex(args.text(1), NOT_AN_INTEGER)
-        if (database < 0 || database >= DATABASES) throw new ReplyError('ERR DB index is out of range')
-        if (database !== 0 && session.server.cluster) throw new ReplyError('ERR SELECT is not allowed in cluster mode')
-        session.select(database)
+        session.select(selectedDatabase(args, session))
         reply.ok()
       },
     },
@@ -255,4 +255,11 @@ function readIndex(word: string, text: string): number {
   const value = /^(0|-?[1-9][0-9]{0,9})$/.test(word) ? Number(word) : Number.NaN
   if (!(Math.abs(value) < 2 ** 31)) throw new ReplyError(text)
   return value
+}
+
+function selectedDatabase(args: Arguments, session: Session): number {
+  const database = readIndex(args.text(1), NOT_AN_INTEGER)
+  if (database < 0 || database >= DATABASES) throw new ReplyError('ERR DB index is out of range')
+  if (database !== 0 && session.server.cluster) throw new ReplyError('ERR SELECT is not allowed in cluster mode')
+  return database
 }

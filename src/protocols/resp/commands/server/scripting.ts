@@ -1,8 +1,10 @@
 /**
  * EVAL, EVALSHA, their read-only variants, and SCRIPT. `scripts/script-runner.ts` runs the scripts.
  */
+import type { ScriptCall, Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
+import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, replyWhen, updates } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
@@ -49,6 +51,13 @@ export const SCRIPTING_COMMANDS: readonly CommandRow[] = [
 ]
 
 function evalRow(name: string, isSha: boolean, readOnly: boolean, summary: string, since: string): CommandRow {
+  const script = (args: Arguments, session: Session): ScriptCall => {
+    const count = Number(integerArgument(args, 2))
+    if (count > args.count - 3) throw new ReplyError("ERR Number of keys can't be greater than number of args")
+    if (count < 0) throw new ReplyError("ERR Number of keys can't be negative")
+    const keys = range(args, 3, 3 + count)
+    return { session, script: args.bytes(1), isSha, keys, args: range(args, 3 + count), readOnly }
+  }
   return {
     name,
     arity: -3,
@@ -60,25 +69,18 @@ function evalRow(name: string, isSha: boolean, readOnly: boolean, summary: strin
     since,
     complexity: 'Depends on the script.',
     syntax: `${isSha ? 'sha1' : 'script'} numkeys [key [key ...]] [arg [arg ...]]`,
-    action: { kind: 'direct', run: (call) => evaluate(call, isSha, readOnly) },
+    action: { kind: 'direct', script, run: (call) => evaluate(call, script(call.args, call.session)) },
   }
 }
 
-function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
-  const { args, session } = call
-  const count = Number(integerArgument(args, 2))
-  if (count > args.count - 3) throw new ReplyError("ERR Number of keys can't be greater than number of args")
-  if (count < 0) throw new ReplyError("ERR Number of keys can't be negative")
-  const keys = range(args, 3, 3 + count)
-  const script = { session, script: args.bytes(1), isSha, keys, args: range(args, 3 + count), readOnly }
-  replyWhen<Buffer>(
-    call,
-    (done) => session.server.scripts.run(script, done),
-    (reply, bytes) => {
-      reply.raw(bytes)
-      if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE_BYTES))
-    },
-  )
+function evaluate(call: Call, script: ScriptCall): void {
+  replyWhen<Buffer>(call, (done) => call.session.server.scripts.run(script, done), writeScriptReply)
+}
+
+/** Writes the reply of a script, and counts it if it is an error. */
+export function writeScriptReply(reply: ReplyWriter, bytes: Buffer): void {
+  reply.raw(bytes)
+  if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE_BYTES))
 }
 
 function load(call: Call): void {
