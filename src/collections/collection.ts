@@ -26,6 +26,7 @@
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
+import { LARGE_VALUE_BYTES, RECORD_ROOM_BYTES } from '../model/large-value.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
 
@@ -138,6 +139,11 @@ export class Collection {
     return bytes - this.used > 0.75 * spare ? 0 : Math.min(spare, MAX_COLLECTION_BYTES - bytes)
   }
 
+  /** Whether the value is large, and in a buffer that nothing else uses. */
+  get isLargeCopy(): boolean {
+    return this.#isCopied && this.end - this.start >= LARGE_VALUE_BYTES
+  }
+
   /** Memory for changes. */
   get #copy(): Buffer {
     this.#memory ??= Buffer.allocUnsafeSlow(MAX_KEPT_BYTES)
@@ -162,10 +168,12 @@ export class Collection {
     this.#isEdited = true
     if (this.isLarge && !this.#isCopied) {
       const twice = this.kind === ValueKind.SortedSet ? this.members.spareFor(items, bytes, longest) : 0
-      if (this.used + this.items.spareFor(items, bytes, longest) + twice <= this.end - this.start) return
+      const blockBytes = this.items.spareFor(items, bytes, longest) + twice
+      if (this.used + blockBytes <= this.end - this.start) return
       this.#checkGrowth()
+      this.#moveToCopy(this.#capacityFor(this.used, blockBytes))
     }
-    if (!this.#isCopied) this.#moveToCopy(bytes)
+    if (!this.#isCopied) this.#moveToCopy(this.used + (this.used >>> 1) + bytes + 2 * LEAF_BYTES)
     if (!this.isLarge && this.used + bytes > SMALL_BYTES) this.#enlarge()
   }
 
@@ -267,9 +275,18 @@ export class Collection {
     this.#isCopied = true
   }
 
-  #moveToCopy(bytes: number): void {
+  /**
+   * The size of a buffer for a large collection with `usedBytes`, new blocks and its unused bytes.
+   * It is tight, so that the store can keep the buffer (`model/large-value.ts`).
+   */
+  #capacityFor(usedBytes: number, blockBytes: number): number {
+    const wanted = usedBytes + this.#wantedSpare + blockBytes + (blockBytes >>> 2)
+    if (wanted < LARGE_VALUE_BYTES) return wanted
+    return Math.min(wanted, Math.max(MAX_COLLECTION_BYTES, usedBytes + blockBytes)) + RECORD_ROOM_BYTES
+  }
+
+  #moveToCopy(needed: number): void {
     const { buffer, start, used } = this
-    const needed = used + (used >>> 1) + bytes + 2 * LEAF_BYTES
     this.#use(needed > MAX_KEPT_BYTES ? Buffer.allocUnsafeSlow(needed) : this.#copy)
     copyBytes(buffer, start, start + used, this.buffer, 0)
     this.items.relocate(-start)
@@ -279,7 +296,7 @@ export class Collection {
   /** Copies a large collection without its free blocks. */
   #rewrite(): void {
     const { buffer, start, live } = this
-    this.#use(Buffer.allocUnsafeSlow(live + (live >>> 1) + 4 * LEAF_BYTES))
+    this.#use(Buffer.allocUnsafeSlow(this.#capacityFor(live, (live >>> 5) + 4 * LEAF_BYTES)))
     this.#clear()
     this.items.copyFrom(buffer, start)
     if (this.kind === ValueKind.SortedSet) this.members.copyFrom(buffer, start)

@@ -29,6 +29,7 @@ import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
+import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { slotOf } from '../model/slot.ts'
 import type { StoreLog } from '../model/store-log.ts'
@@ -593,7 +594,7 @@ export class SlabStore implements Store {
       arena.free(block)
       return false
     }
-    records.write(block, entry, writer)
+    this.#write(block, entry, writer)
     records.setLastAccess(block, mark)
     this.#indexes.account(block, slot)
     this.#indexes.index(block, slot, hash)
@@ -608,7 +609,7 @@ export class SlabStore implements Store {
     if (block === 0) return false
     const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
-    records.write(block, entry, writer)
+    this.#write(block, entry, writer)
     records.setLastAccess(block, mark)
     if (block === old) {
       arena.shrink(old, units)
@@ -618,6 +619,29 @@ export class SlabStore implements Store {
     }
     this.#indexes.account(block, slot)
     return true
+  }
+
+  /** Writes a record. A large value stays in its buffer if that is the block's or was given away. */
+  #write(block: number, entry: Entry, writer: number): void {
+    const { arena, records } = this.#indexes
+    const { value, valueStart, valueEnd } = entry
+    if (valueEnd - valueStart >= LARGE_VALUE_BYTES) {
+      const isInBlock = value === records.bytesOf(block)
+      if (isInBlock || this.#mayAdopt(value, records.bytesOf(block).length)) {
+        const start = records.valueStartFor(block, entry)
+        Buffer.from(value.buffer).copyWithin(start, valueStart, valueEnd)
+        if (!isInBlock) arena.adopt(block, value.buffer)
+        entry.setValue(records.bytesOf(block), start, start + valueEnd - valueStart)
+      }
+    }
+    records.write(block, entry, writer)
+  }
+
+  /** Whether the memory of a buffer may become a segment of this length. */
+  #mayAdopt(value: Buffer, bytes: number): boolean {
+    const { byteLength } = value.buffer
+    const fits = value.byteOffset === 0 && bytes <= byteLength && bytes > byteLength * MIN_OWN_USE
+    return takeOver(value) && fits && !this.#indexes.arena.owns(value)
   }
 
   /**
@@ -776,13 +800,13 @@ export class SlabStore implements Store {
 
   /**
    * Returns the entry, or a copy if its bytes are in the arena, where they could be moved or
-   * overwritten.
+   * overwritten. That does not happen to a large value.
    */
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
-    if (hasTagsOutside && this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value)))
-      return entry
-    return entry.copy()
+    if (!hasTagsOutside || !this.#isOutside(entry.key)) return entry.copy()
+    const isLarge = entry.valueEnd - entry.valueStart >= LARGE_VALUE_BYTES
+    return entry.value === entry.key || isLarge || this.#isOutside(entry.value) ? entry : entry.copy()
   }
 
   /**

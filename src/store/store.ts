@@ -196,9 +196,10 @@ export interface Store {
 
   /**
    * Stores the entry if it wins against the stored one (`model/creation.ts`) and no rule covers
-   * it. Copies all bytes. May set `needsTombstone` of the given entry, and may evict
-   * others. The slot, and the position from a `peek` at this key, can be passed. The value can be
-   * that of the stored entry, changed in place. `delta` is for the log. O(1).
+   * it. Copies all bytes, except as in `model/large-value.ts`. May set `needsTombstone` of the
+   * given entry, and may evict others. The slot, and the position from a `peek` at this key, can be
+   * passed. The value can be that of the stored entry, changed in place. `delta` is for the log.
+   * O(1).
    */
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 

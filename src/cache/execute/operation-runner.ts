@@ -24,6 +24,7 @@ import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
+import { giveAway, LARGE_VALUE_BYTES } from '../../model/large-value.ts'
 import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
@@ -454,6 +455,8 @@ export class OperationRunner {
 
   /**
    * RENAME and COPY. The target is written first, so that the source stays if there is no memory.
+   * RENAME of a large value deletes the source first, and the target gets its memory. That needs
+   * no copy and evicts nothing. The unit is admitted by then, so the target is not refused.
    */
   #transfer(operation: Operation, state: KeyState): Outcome {
     const { value, valueStart, valueEnd, key, keyStart, keyEnd, condition } = operation
@@ -463,29 +466,39 @@ export class OperationRunner {
     if (isSame && !isRename) return this.#fail('SAME_KEY')
     if (!state.live) return isRename ? this.#fail('KEY_NOT_FOUND') : this.#unwritten(null)
     const other = this.#other
-    const known = this.#store.peek(target, 0, target.length, other)
-    const taken = known && other.isLive(state.nowMs)
+    const taken = this.#store.peek(target, 0, target.length, other) && other.isLive(state.nowMs)
     if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
-    const source = state.found.copy()
-    const entry = this.#written
-    entry.tombstone = false
-    entry.kind = source.kind
-    entry.expiresAtMs = source.expiresAtMs
+    const { found } = state
+    const isLarge = found.valueEnd - found.valueStart >= LARGE_VALUE_BYTES
+    const source = found.copy(!isLarge)
+    if (isLarge) source.setValue(found.value, found.valueStart, found.valueEnd).copyTags(found)
     const isMove = (operation.flags & Flag.MayBeMissing) !== 0
-    entry.event =
-      (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
-    entry.setKey(target).setValue(source.value).copyTags(source)
-    // The caller has checked that both keys are in one slot, or that all slots are here.
-    if (!this.#put(operation, entry, known ? other : null, slotOf(target, 0, target.length)))
-      return this.#fail('OUT_OF_MEMORY')
+    const writeTarget = (): boolean => {
+      const entry = this.#written
+      entry.tombstone = false
+      entry.kind = source.kind
+      entry.expiresAtMs = source.expiresAtMs
+      entry.event =
+        (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
+      entry.setKey(target).setValue(source.value, source.valueStart, source.valueEnd).copyTags(source)
+      const replaced = this.#store.peek(target, 0, target.length, other) ? other : null
+      // The caller has checked that both keys are in one slot, or that all slots are here.
+      return this.#put(operation, entry, replaced, slotOf(target, 0, target.length))
+    }
+    const passesMemory = isLarge && operation.code === Op.Rename && this.hasRoom
+    if (!passesMemory && !writeTarget()) return this.#fail('OUT_OF_MEMORY')
     if (operation.code === Op.Copy) {
       this.#result.written = true
       return this.#result
     }
     this.#store.unit.decide('admitted')
-    // The write may have evicted the source.
+    // The source may have been evicted meanwhile.
     this.#lookUp(operation, state.slot)
     const outcome = this.#writeTombstone(operation, state, null, isMove ? EventCode.MoveFrom : EventCode.RenameFrom)
+    if (passesMemory) {
+      giveAway(source.value)
+      if (outcome.error !== null || !writeTarget()) return this.#fail('OUT_OF_MEMORY')
+    }
     this.#result.existed = true
     this.#result.written = true
     return outcome

@@ -97,7 +97,7 @@ export class RecordLayout {
 
   /**
    * Writes an entry to a block of sufficient size, without its last access and neighbours. The
-   * bytes of the entry must not be in the arena.
+   * bytes of the entry must not be in the block, except for a value at `valueStartFor`.
    */
   write(address: number, entry: Entry, writer: number): void {
     const arena = this.#arena
@@ -124,7 +124,8 @@ export class RecordLayout {
     }
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
-    copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
+    if (entry.value !== bytes || entry.valueStart !== to + keyLength)
+      copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
     if (entry.createdMs !== AT_VERSION) putStamps(words, to + keyLength + valueLength, entry)
     if (entry.tagsLength === 0) return
     const { tags, tagsStart, tagsLength } = entry
@@ -187,6 +188,12 @@ export class RecordLayout {
         4 * at + header + keyLength,
       )
     return true
+  }
+
+  /** Where `write` puts the value, in `bytesOf`. */
+  valueStartFor(address: number, entry: Entry): number {
+    const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    return (address & this.#arena.mask) * UNIT_BYTES + header + entry.keyEnd - entry.keyStart
   }
 
   /** Whether the value of `entry` is the stored one itself, which was changed in place. */

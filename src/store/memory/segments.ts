@@ -83,11 +83,21 @@ export class Segments {
     return SCRATCH * this.segmentUnits + 1
   }
 
-  #provide(segment: number, units: number): Uint32Array {
-    const buffer = new ArrayBuffer(units * UNIT_BYTES)
-    const words = new Uint32Array(buffer)
+  /**
+   * Continues the segment of a single block in `buffer`, which must be at least as long. Only the
+   * first word of the block is copied.
+   */
+  adopt(address: number, buffer: ArrayBufferLike): void {
+    const words = this.wordsOf(address)
+    const at = this.wordAt(address)
+    this.#buffers.delete(words.buffer)
+    this.#provide(address >>> this.shift, words.length >>> 1, buffer)[at] = words[at] as number
+  }
+
+  #provide(segment: number, units: number, buffer: ArrayBufferLike = new ArrayBuffer(units * UNIT_BYTES)): Uint32Array {
+    const words = new Uint32Array(buffer, 0, 2 * units)
     this.words[segment] = words
-    this.bytes[segment] = Buffer.from(buffer)
+    this.bytes[segment] = Buffer.from(buffer, 0, units * UNIT_BYTES)
     this.#buffers.add(buffer)
     return words
   }
