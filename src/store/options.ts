@@ -53,6 +53,11 @@ export const REMOVED_SHARE = 1 / 1024
  */
 export const EXPECTED_FROM_BYTES = 64 * 1024
 export const EXPECTED_MS = 10_000
+/**
+ * A command that extends a collection takes one step of this work for so many of its bytes. Higher:
+ * more is left for the command that copies the collection. Lower: the other commands take longer.
+ */
+export const GROWTH_BYTES_PER_STEP = 12
 
 /**
  * Interval of sweeps when nothing is due. Higher: expired entries are counted and use memory for

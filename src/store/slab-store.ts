@@ -50,6 +50,7 @@ import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
   EXPECTED_FROM_BYTES,
+  GROWTH_BYTES_PER_STEP,
   KEPT_SHARE,
   MAX_KEPT_BYTES,
   MAX_KEPT_ENTRIES,
@@ -299,11 +300,10 @@ export class SlabStore implements Store {
     let source = hasValue ? entry : this.#outside(entry)
     const mark = old === 0 ? this.#eviction.onInsert(nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
     if (old !== 0 && this.#indexes.overwriteInPlace(old, source, slot)) {
-      if (delta !== undefined && delta.growthBytes >= EXPECTED_FROM_BYTES)
-        this.#evictor.expect(old, Math.ceil(delta.growthBytes / UNIT_BYTES), nowMs)
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
       this.log?.applied(source, delta)
+      if (delta !== undefined && delta.growthBytes >= EXPECTED_FROM_BYTES) this.#expectGrowth(old, delta, nowMs)
       return 'applied'
     }
     if (hasValue) source = this.#outside(entry)
@@ -324,6 +324,15 @@ export class SlabStore implements Store {
     return this.unit.admission === 'admitted' && !this.#isOverdrawing
       ? this.#overdraw(source, nowMs, slot, delta)
       : 'full'
+  }
+
+  /** Commands can come faster than the sweeps make room, so each one does its part of that work. */
+  #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
+    this.#evictor.expect(address, Math.ceil(growthBytes / UNIT_BYTES), nowMs)
+    // Other blocks can move, and the caller refers to this one.
+    if (!this.#indexes.arena.isOwn(address)) return
+    this.#revision++
+    this.#evictor.prepareExpected(nowMs, Math.min(end - start, LARGE_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
 
   /** Applies an entry under a higher limit. `sweep` releases the memory when enough is free. */

@@ -76,8 +76,8 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       route: () => 'here',
       term: () => null,
       adoptTerms: () => {},
-      write: (entry) => {
-        const result = store.apply(entry, hybrid.physicalMs())
+      write: (entry, slot, handle, delta) => {
+        const result = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
         if (changes.isObserved && result === 'applied') changes.report(entry, entry.event)
         return result
       },

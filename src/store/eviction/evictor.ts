@@ -11,7 +11,8 @@
  *
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
  * between which other requests are executed. A collection cannot wait for that in the command that
- * makes it grow, so it announces its growth, and `prepareExpected` runs in the background.
+ * makes it grow, so it announces its growth, and `prepareExpected` runs in the background and in
+ * the commands before that one.
  *
  * Expired entries, and those that a rule has hidden, are removed first under every policy.
  *
@@ -153,14 +154,14 @@ export class Evictor {
   }
 
   /** `prepare` for what was announced to `expect`. Returns whether it must be called again. */
-  prepareExpected(nowMs: number, steps: number): boolean {
+  prepareExpected(nowMs: number, steps: number, pinned: number = 0): boolean {
     if (this.#expectedUnits === 0) return false
     if (Math.abs(nowMs - this.#expectedMs) > EXPECTED_MS) {
       this.endExpectation()
       this.#release()
       return false
     }
-    this.begin(nowMs, 0)
+    this.begin(nowMs, pinned)
     return !this.prepare(this.#expectedUnits, steps)
   }
 
