@@ -6,6 +6,7 @@ import { SystemClock } from '../../../src/lib/clock.ts'
 import { forEachInSlices } from '../../../src/lib/time-slice.ts'
 import { executeInParallel } from '../../../src/protocols/requests/parallel-operations.ts'
 import { localCache } from '../../support/local-cache.ts'
+import { until } from '../../support/until.ts'
 import { type Client, type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/turns')
@@ -72,6 +73,27 @@ test('a transaction of commands that are not cache operations yields to other cl
   await other.ask('PING', '+PONG\r\n')
   assert.is(server.resp.stats().commandsTotal['echo'], undefined, 'the last is not executed yet')
   await busy.readTo('$3\r\nend\r\n')
+})
+
+test('a pipeline yields after the first slow change of a collection', async () => {
+  const clock = new SteppedClock()
+  const { cache, store } = localCache()
+  const apply = store.apply.bind(store)
+  let writes = 0
+  store.apply = (...args) => {
+    clock.atMs += 50
+    writes++
+    return apply(...args)
+  }
+  const client = await (await start({ cache, clock })).client()
+  // Too long for a batch.
+  client.send(`RPUSH list ${'x'.repeat(5000)}\r\n`.repeat(5))
+  await until(() => writes > 0, 'the first write')
+  assert.is(writes, 1)
+  await until(() => {
+    for (const callback of clock.waiting.splice(0)) callback()
+    return client.received.endsWith(':5\r\n')
+  })
 })
 
 test('operations are started in slices of 500', () => {

@@ -28,6 +28,8 @@ export class ResolvedCommand {
   readonly reads: boolean
   /** `CommandBatch` can contain it. */
   readonly isBatched: boolean
+  /** One operation that cannot copy a collection, so a client may run several without a pause. */
+  readonly isCheap: boolean
   /** In the ACL category `dangerous`. */
   readonly dangerous: boolean
   readonly subcommands: readonly ResolvedCommand[]
@@ -41,6 +43,7 @@ export class ResolvedCommand {
     this.writes = row.flags.includes('write')
     this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
     this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1
+    this.isCheap = row.action.kind === 'one' && (!this.writes || row.group === 'string')
     this.dangerous = row.flags.includes('admin') || row.categories?.includes('dangerous') === true
     this.subcommands = subcommands
   }

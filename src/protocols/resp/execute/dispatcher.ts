@@ -104,7 +104,7 @@ export class Dispatcher {
   #blocked: BlockedCommand | null = null
   /** `null` outside MULTI. */
   #queue: MultiQueue | null = null
-  #lastWasSingle = false
+  #lastWasCheap = false
   #closed = false
 
   constructor(session: Session, output: Output, context: DispatcherContext) {
@@ -129,9 +129,9 @@ export class Dispatcher {
     return this.#pipeline.idle && this.#deferred === null
   }
 
-  /** The last command was a single operation, which is cheap. */
+  /** The last command was a single operation that is cheap. */
   get plain(): boolean {
-    return this.#lastWasSingle
+    return this.#lastWasCheap
   }
 
   /** The command in progress blocks on purpose. */
@@ -198,13 +198,13 @@ export class Dispatcher {
       (this.#limitedUser === null || denialOf(this.#limitedUser, command, args) === null) &&
       (this.#redirects === null || this.#redirects.isHere(command, args))
     ) {
-      this.#lastWasSingle = true
+      this.#lastWasCheap = command.isCheap
       if (!this.#pipeline.begin(command, args, false)) return false
       this.#session.commands++
       this.#session.lastCommand = command.name
       return true
     }
-    this.#lastWasSingle = false
+    this.#lastWasCheap = false
     // The command may keep its arguments.
     this.#output.source.own()
     return this.idle && this.#executeChecked(command, args)
@@ -216,7 +216,7 @@ export class Dispatcher {
    */
   refuse(error: string): boolean {
     if (!this.idle) return false
-    this.#lastWasSingle = false
+    this.#lastWasCheap = false
     this.#queue?.abort()
     this.#writerFor(this.#repliesOff()).error(error)
     this.#commandEnded()
@@ -259,7 +259,7 @@ export class Dispatcher {
     const session = this.#session
     session.commands += begun
     session.lastCommand = batch.commandOf(begun - 1).name
-    this.#lastWasSingle = true
+    this.#lastWasCheap = true
     return batch.end[begun - 1] as number
   }
 
