@@ -329,8 +329,6 @@ export class SlabStore implements Store {
   /** Commands can come faster than the sweeps make room, so each one does its part of that work. */
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
     this.#evictor.expect(address, Math.ceil(growthBytes / UNIT_BYTES), nowMs)
-    // Other blocks can move, and the caller refers to this one.
-    if (!this.#indexes.arena.isOwn(address)) return
     this.#revision++
     this.#evictor.prepareExpected(nowMs, Math.min(end - start, LARGE_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
