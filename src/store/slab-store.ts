@@ -628,7 +628,7 @@ export class SlabStore implements Store {
     return true
   }
 
-  /** Writes a record. A large value stays in its buffer if that is the block's or was given away. */
+  /** Writes a record. A large value stays in the buffer of the block, or one given away. */
   #write(block: number, entry: Entry, writer: number): void {
     const { arena, records } = this.#indexes
     const { value, valueStart, valueEnd } = entry

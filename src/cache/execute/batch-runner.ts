@@ -124,7 +124,7 @@ export class BatchRunner {
     return i
   }
 
-  /** Writes a batch as one unit. False, without any change, if one of its writes cannot be made now. */
+  /** Writes a batch as one unit. False, without any change, if a write cannot be made now. */
   #setAll(batch: OperationBatch, nowMs: number): boolean {
     const { ownership, store } = this.#context
     const { count, slot, keyStart, valueEnd } = batch
