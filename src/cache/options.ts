@@ -40,12 +40,9 @@ export const MAX_BATCHED_BYTES = 16 * 1024
  * A batch of this size is sent before the end of the turn. Higher: fewer messages, longer waits.
  */
 export const FULL_BATCH_BYTES = 256 * 1024
-/**
- * With this many unanswered batches to one member, the next one collects operations for up to this
- * time. So batches grow with the load. Higher limit: more messages, and one costs as much as dozens
- * of operations.
- */
-export const MAX_UNDER_WAY = 2
+/** How long a batch waits for a quiet turn. Lower: more messages. Higher: slower responses. */
+export const MAX_COLLECT_MS = 0.5
+/** How long it waits for the response to the previous batch. Lower: more batches to a slow member. */
 export const MAX_HELD_MS = 20
 /**
  * No further operation of a batch is started above this response size. The last value may exceed

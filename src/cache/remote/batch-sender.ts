@@ -1,8 +1,11 @@
 /**
- * Batch sender: forwards operations to the primary of their slot. All operations of one turn of the
- * event loop for one member are written into one buffer and sent as one call with one timer. No
- * object is created for an operation. While two batches to a member are unanswered, the third one
- * collects further turns.
+ * Batch sender: forwards operations to the primary of their slot. The operations for one member are
+ * written into one buffer and sent as one call with one timer. No object is created for an
+ * operation.
+ *
+ * A message costs as much as dozens of operations, so batches grow with the load. One is sent after
+ * the first turn of the event loop that brings nothing new, and after the response to the previous
+ * one. The clients that this response has served can then still add their next requests.
  *
  * Order: the receiver executes a batch in order. After the first operation that it does not
  * execute, it executes no other one of the same slot. A caller may therefore add several operations
@@ -24,7 +27,7 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
 import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
+import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_COLLECT_MS, MAX_HELD_MS } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { readValue } from './batch-messages.ts'
@@ -41,7 +44,7 @@ export class BatchSender {
   readonly #router: RequestRouter
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
-  /** The batches of this turn, one per member. */
+  /** The batches that were not sent yet, one per member. */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
   /** Reused for each operation of a response. */
@@ -52,6 +55,10 @@ export class BatchSender {
   readonly #sendCollectedSoon: () => void
   readonly #sendCollectedLater: () => void
   #lastNumber = 0
+  /** An operation or a response has arrived in this turn. */
+  #isBusy = false
+  /** When the present run of such turns began, in ms of the clock. */
+  #busySinceMs = Number.POSITIVE_INFINITY
 
   constructor(context: Context, router: RequestRouter, replicaReads: ReplicaReads, counters: Counters) {
     this.#replicaReads = replicaReads
@@ -83,8 +90,8 @@ export class BatchSender {
     if (batch === undefined) {
       batch = this.#open(name, copyAgeMs !== null, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
       this.#collecting.push(batch)
-      this.#sendCollectedSoon()
     }
+    this.#sendWhenQuiet()
     operation.timing?.forward(name, this.#context.clock.turn())
     batch.add(operation, slot, done, copyAgeMs ?? 0)
     return true
@@ -127,17 +134,26 @@ export class BatchSender {
     )
   }
 
-  /**
-   * Sends all batches except those for members with too many unanswered ones. These follow after an
-   * answer or `MAX_HELD_MS`.
-   */
+  #sendWhenQuiet(): void {
+    this.#isBusy = true
+    this.#sendCollectedSoon()
+  }
+
+  /** A batch for a member with an unanswered one follows after the answer or `MAX_HELD_MS`. */
   #sendCollected(): void {
-    const heldBeforeMs = this.#context.clock.turn() - MAX_HELD_MS
+    const nowMs = this.#context.clock.turn()
+    this.#busySinceMs = Math.min(this.#busySinceMs, nowMs)
+    const mayGrow = this.#isBusy && nowMs - this.#busySinceMs < MAX_COLLECT_MS
+    this.#isBusy = false
+    if (mayGrow) {
+      this.#sendCollectedSoon()
+      return
+    }
+    this.#busySinceMs = Number.POSITIVE_INFINITY
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
-      const underWay = this.#underWay.get(batch.name) ?? 0
-      if (underWay >= MAX_UNDER_WAY && batch.receivedMs > heldBeforeMs) this.#collecting.push(batch)
+      if (this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS) this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
     if (this.#collecting.length > 0) this.#sendCollectedLater()
@@ -177,7 +193,7 @@ export class BatchSender {
     const underWay = (this.#underWay.get(name) ?? 0) - 1
     if (underWay > 0) this.#underWay.set(name, underWay)
     else this.#underWay.delete(name)
-    if (this.#collecting.length > 0) this.#sendCollectedSoon()
+    if (this.#collecting.length > 0) this.#sendWhenQuiet()
   }
 
   /** Throws `MalformedError`. Operations without a response count as lost. */
