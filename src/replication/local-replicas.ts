@@ -456,11 +456,11 @@ export class LocalReplicas implements ReceiverEvents {
       receiver.refuse(slot)
     }
     let changed = false
-    for (const slot of table.inSyncSet()) {
-      if (table.isPrimary(slot) || table.role(slot) === Role.Migrating) continue
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (!table.isInSync(slot) || table.isPrimary(slot) || table.role(slot) === Role.Migrating) continue
+      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS) continue
       const term = table.knownTerm(slot)
-      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || members.isGone(term.name, term.generation))
-        continue
+      if (members.isGone(term.name, term.generation)) continue
       table.markSilent(slot)
       changed = true
     }

@@ -21,10 +21,11 @@ export const FAST_TICKS_MS = 1000
  */
 export const BEAT_MS = 100
 /**
- * Other members get a heartbeat in each quiet tick, or in each second one if there are more than
- * this many, and so on. Higher: more messages. Lower: an idle member notices a silence later.
+ * Period of heartbeats to the other members, for each `MEMBERS_PER_QUIET_BEAT` of them. Lower: more
+ * messages. Higher: an idle member notices a silence later.
  */
-export const BEATS_PER_QUIET_TICK = 28
+export const QUIET_BEAT_MS = 2 * QUIET_TICK_MS
+export const MEMBERS_PER_QUIET_BEAT = 56
 /** Period of reviews. Higher: less CPU, later merges and deletions of old copies. */
 export const REVIEW_MS = 1000
 /**
@@ -135,10 +136,10 @@ export const VERSION_LAG_MS = 10_000
 // Anti-entropy
 
 /**
- * Slots in one background comparison, which takes the place of a heartbeat. With 64, a round of
+ * Slots in one background comparison, which takes the place of a heartbeat. With 128, a round of
  * 5,461 slots takes 21 s. Higher: differences are found earlier, for more traffic.
  */
-export const COMPARED_SLOTS = 64
+export const COMPARED_SLOTS = 128
 /** After the removal of invalidated entries, comparisons pause for at most this many beats. */
 export const MAX_SKIPPED_BEATS = 40
 /** Larger slots are not compared in the background, because a difference costs a snapshot. */

@@ -27,12 +27,12 @@ import type { PeerIdentity } from '../core/peers.ts'
 import type { ApplyResult } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
 import {
-  BEATS_PER_QUIET_TICK,
   COMPARED_SLOTS,
   MAX_COMPARE_BACKLOG_BYTES,
   MAX_COMPARED_ENTRIES,
   MAX_SKIPPED_BEATS,
-  QUIET_TICK_MS,
+  MEMBERS_PER_QUIET_BEAT,
+  QUIET_BEAT_MS,
   REFOLLOW_MS,
   SILENT_MS,
   UNREACHABLE_AFTER_MS,
@@ -96,14 +96,14 @@ export class Replicas {
 
   /** Period of heartbeats in ms. It grows with the cluster, so that their number does not. */
   get quietBeatMs(): number {
-    return QUIET_TICK_MS * Math.max(1, Math.ceil(this.#senders.size / BEATS_PER_QUIET_TICK))
+    return QUIET_BEAT_MS * Math.max(1, Math.ceil(this.#senders.size / MEMBERS_PER_QUIET_BEAT))
   }
 
   /** Whether `tick` has work to do, or a replica is late and may soon count as silent. */
   isChanging(nowMs: number): boolean {
     if (this.#dirty || this.#missedWrites.isPending) return true
     for (const sender of this.#senders.values())
-      if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_TICK_MS) return true
+      if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_BEAT_MS) return true
     return false
   }
 

@@ -168,14 +168,17 @@ export class PurgeWatermarks {
    * `isMerging`: another member may lack these rules.
    */
   review(isMerging: boolean): void {
-    const { table } = this.#context
+    const { hybrid, table } = this.#context
     this.#forgetRules(isMerging)
     for (const sender of this.#replicas.all()) this.#contact(sender)
-    for (const slot of table.inSyncSet()) {
+    const inSync = table.inSyncSet()
+    const [ownMs, earliestMs] = [hybrid.physicalMs(), this.#timeOf(0)]
+    for (let slot = inSync.next(0); slot < SLOT_COUNT; slot = inSync.next(slot + 1)) {
       if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
         this.#unproven[slot] = 0
-      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - VERSION_LAG_MS)
+      const inSyncMs = this.#inSyncMs(slot, ownMs, earliestMs)
+      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, inSyncMs - VERSION_LAG_MS)
     }
   }
 
@@ -214,12 +217,13 @@ export class PurgeWatermarks {
     return watermarks.highestMs > hybrid.physicalMs() + MAX_SKEW_MS
   }
 
-  #inSyncMs(slot: number): number {
-    const { hybrid, table } = this.#context
+  /** A loop over many slots passes the times, which are the same for all. */
+  #inSyncMs(slot: number, ownMs = this.#context.hybrid.physicalMs(), earliestMs = this.#timeOf(0)): number {
+    const { table } = this.#context
     const role = table.role(slot)
     const holds = role === Role.Primary || role === Role.Migrating
     if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
-    const ms = holds ? hybrid.physicalMs() : this.#streams.of(slot)?.position.ms
-    return ms === undefined ? (this.#syncedMs[slot] as number) : this.#timeOf(ms)
+    const ms = holds ? ownMs : this.#streams.of(slot)?.position.ms
+    return ms === undefined ? (this.#syncedMs[slot] as number) : Math.max(ms, earliestMs)
   }
 }
