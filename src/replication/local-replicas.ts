@@ -110,10 +110,22 @@ export class LocalReplicas implements ReceiverEvents {
     // sends it again after it has received the purge watermark.
     const isKnown = store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
     if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
+    if (entry.tombstone && entry.writer === '') this.#noteExpiry(entry, slot)
     const outcome = this.apply(entry, slot, this.#handle)
     this.#endRequest(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
+  }
+
+  /** A tombstone without a writer does not say why its key is gone, but the old entry does. */
+  #noteExpiry(tombstone: Entry, slot: number): void {
+    const { replicaDropped, store } = this.#context
+    const found = this.#found
+    if (
+      store.peek(tombstone.key, tombstone.keyStart, tombstone.keyEnd, found, slot) &&
+      compareEntries(found, tombstone) < 0
+    )
+      replicaDropped(found)
   }
 
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number {
