@@ -186,7 +186,7 @@ test('each turn and each member has its own call', () => {
   )
 })
 
-test('while two batches are in flight, the next one collects requests until one is answered', () => {
+test('while a batch is in flight, the next one collects requests until it is answered', () => {
   const { cache, clock, network } = three()
   const turn = (): void => clock.advance(0.1)
   const asked: Asked[] = []
@@ -194,14 +194,25 @@ test('while two batches are in flight, the next one collects requests until one 
     asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
     turn()
   }
-  assert.is(callsOf(network, CallKind.Batch).length, 2)
+  assert.is(callsOf(network, CallKind.Batch).length, 1)
   clock.advance(2)
-  assert.is(callsOf(network, CallKind.Batch).length, 3)
+  assert.is(callsOf(network, CallKind.Batch).length, 2)
   clock.advance(10)
   assert.equal(
     asked.map(({ told }) => told?.entry?.value),
     ['1', '2', '3', '4', '5', '6', '7', '8'],
   )
+})
+
+test('a batch collects requests for as long as each turn brings one', () => {
+  const { cache, clock, network } = three()
+  const askInTurns = (left: number): void => {
+    ask(cache, getOf('k'))
+    if (left > 1) clock.soon(() => askInTurns(left - 1))
+  }
+  askInTurns(5)
+  clock.advance(10)
+  assert.is(callsOf(network, CallKind.Batch).length, 1)
 })
 
 test('a batch waits for the responses of a silent member for at most 20 ms', () => {
@@ -211,9 +222,9 @@ test('a batch waits for the responses of a silent member for at most 20 ms', () 
     ask(cache, getOf('k'))
     clock.advance(1)
   }
-  assert.is(callsOf(network, CallKind.Batch).length, 2)
+  assert.is(callsOf(network, CallKind.Batch).length, 1)
   clock.advance(45)
-  assert.is(callsOf(network, CallKind.Batch).length, 3)
+  assert.is(callsOf(network, CallKind.Batch).length, 2)
 })
 
 test('requests that wait behind a broken link were not sent, and are all retried', () => {
@@ -227,8 +238,8 @@ test('requests that wait behind a broken link were not sent, and are all retried
   clock.advance(0.1)
   network.failing.clear()
   clock.advance(100)
-  assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', 'done'])
-  assert.is(b.written.length, 1)
+  assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'done', 'done'])
+  assert.is(b.written.length, 2)
 })
 
 test('after a rejection with a higher term, the requests are sent to the new primary in order', () => {
