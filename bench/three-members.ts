@@ -26,7 +26,8 @@ const CONNECTIONS = 48
 const KEYS = Array.from({ length: 30_000 }, (_, i) => mixedKey(i))
 const PAIRS_AT_A_TIME = 1_000
 const SECONDS = 2
-const WARM_SECONDS = 20
+/** For three processes. */
+const WARM_SECONDS = 15
 /** Requests of one run over RESP, which is repeated until the time is over. */
 const RESP_REQUESTS = 30_000
 /** Until slots have moved to their members and are no longer reviewed. */
@@ -68,14 +69,14 @@ export async function measureMembers(
   }
   const compare = async (what: string, load: Load, three: Group, other: Group | null, goal: number) => {
     if (other === null) return
-    console.error(`members: ${what}`)
     const costs: [number[], number[]] = [[], []]
-    for (const group of [other, three]) await load(group, plan.quick ? 1 : WARM_SECONDS)
+    for (const group of [other, three]) await load(group, plan.quick ? 1 : (WARM_SECONDS * group.servers.length) / 3)
     for (let round = 0; round < plan.rounds; round++)
       for (const [i, group] of [three, other].entries()) costs[i]?.push(await costOf(group, load, plan))
     const ratio = spreadOf(costs[0].map((cost, round) => (costs[1][round] as number) / cost))
     const [own, others] = costs.map((micros) => median(micros).toFixed(1))
     const measured = `${ratioText(ratio)} x ${other.name}: ${own} µs, ${others} µs`
+    console.error(`members: ${what}: ${measured}`)
     rows.push([what, measured, `>= ${goal} x`, ratio.median >= goal ? 'yes' : '**no**'])
   }
   try {
@@ -100,8 +101,11 @@ export async function measureMembers(
       await compare('HTTP GET at replicas, a copy on each member', http, three, one, 0.85)
       await compare('RESP GET at replicas, a copy on each member', respLoad('GET'), three, one, 0.85)
       // Three busy processes on one core also pay for the switches between them.
-      const first = { ...three, asked: three.servers.slice(0, 1) }
-      await compare('the same, all connections to one member', respLoad('GET'), first, one, 0.85)
+      const singles = [...one.servers, ...(await jackdawMembers(1, {})), ...(await jackdawMembers(1, {}))]
+      const apart = groupOf('three single members', singles)
+      for (const server of singles) await fill({ ...apart, servers: [server] })
+      await compare('the same over HTTP, against as many processes', http, three, apart, 0.85)
+      await compare('the same over RESP, against as many processes', respLoad('GET'), three, apart, 0.85)
     })
   } finally {
     for (const server of started) await server.end()
