@@ -168,7 +168,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'done(deletable)',
       },
     ],
-    seed: 64,
+    seed: 32,
   },
   'merge-taken-for-mirror': {
     consequence:
@@ -243,7 +243,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return false',
       },
     ],
-    seed: 58,
+    seed: 74,
   },
   'majority-lease-ignored': {
     consequence: 'with partition=refuse, a member that is cut off writes on while its successor does',
@@ -264,7 +264,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 91,
+    seed: 123,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
@@ -344,7 +344,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'stampAt(token.ms, entry, this.#store.rules.highest, replaced)',
       },
     ],
-    seed: 16,
+    seed: 30,
   },
   'watch-without-prefix-rules': {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
@@ -443,7 +443,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 236,
+    seed: 39,
   },
   'silent-replica-not-replaced': {
     consequence: 'a broken link and a crash undo all writes since the link broke',
@@ -481,7 +481,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
       },
     ],
-    seed: 10,
+    seed: 7,
   },
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',
