@@ -30,6 +30,8 @@ const LOOK_MS = 100
  */
 const PATIENCE_MS = 90_000
 const HOUR_MS = 3_600_000
+/** So many jumps change the clocks of all machines. */
+const ALL_CLOCKS_SHARE = 1 / 4
 
 export class Faults {
   readonly disturbances: Disturbance[] = []
@@ -236,10 +238,13 @@ export class Faults {
         until(() => this.#calm(0))
         break
       }
-      case 'jump':
-        if (victim !== undefined)
-          this.#cluster.setWallOffset(victim.name, Math.floor((fault.secondDraw - 0.5) * 2 * HOUR_MS))
+      case 'jump': {
+        // Cluster time ignores one wrong machine, and follows if all change their time.
+        const machines = fault.draw < ALL_CLOCKS_SHARE ? [...this.#cluster.instances.values()] : [victim]
+        const offsetMs = Math.floor((fault.secondDraw - 0.5) * 2 * HOUR_MS)
+        for (const machine of machines) if (machine !== undefined) this.#cluster.setWallOffset(machine.name, offsetMs)
         break
+      }
       case 'platform-away':
         platform.away = true
         until(() => {

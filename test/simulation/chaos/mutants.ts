@@ -470,7 +470,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'tombstones-age-by-cluster-time': {
     consequence: 'a step of the clocks purges tombstones, and copies discard their entries',
     rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
-    seed: 110,
+    seed: 33,
   },
   'replica-of-any-age': {
     consequence: 'a replica whose stream stalls answers reads with data that is older than their limit',
