@@ -31,19 +31,23 @@ export class MissingKeys {
 
   /** The version of a key that has had no value since `watch`, or `null`. */
   versionOf(key: Buffer, term: Stamp | null): Version | null {
-    const hash = this.#hashOf(key) | 0
+    return this.#versionAt(this.#hashOf(key) | 0, term)
+  }
+
+  #versionAt(hash: number, term: Stamp | null): Version | null {
     const missing = this.#young.get(hash) ?? this.#old.get(hash)
     return missing !== undefined && compareStamps(missing.term, term ?? ZERO_STAMP) === 0 ? missing.version : null
   }
 
   /** Returns the version of a key without a value. If it has none, it gets the version `unused`. */
   watch(key: Buffer, term: Stamp | null, unused: Version): Version {
-    const version = this.versionOf(key, term) ?? unused
+    const hash = this.#hashOf(key) | 0
+    const version = this.#versionAt(hash, term) ?? unused
     if (this.#young.size >= KEPT_MISSING_KEYS) {
       this.#old = this.#young
       this.#young = new Map()
     }
-    this.#young.set(this.#hashOf(key) | 0, { version, term: term ?? ZERO_STAMP })
+    this.#young.set(hash, { version, term: term ?? ZERO_STAMP })
     this.isUnused = false
     return version
   }
