@@ -36,6 +36,9 @@ export interface Heap {
   free(buffer: ArrayBuffer): void
 }
 
+/** The buffers that are freed after the running code. */
+const discarded = new WeakSet<ArrayBufferLike>()
+
 /** The heap of this process. `storeBytes` returns the size of the store, which is no garbage. */
 export function processHeap(storeBytes: () => number): Heap {
   return {
@@ -50,7 +53,7 @@ export function processHeap(storeBytes: () => number): Heap {
 
 /** Node marks the memory that it shares among buffers. */
 function detach(buffer: ArrayBuffer): void {
-  if (!buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
+  if (discarded.delete(buffer) && !buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
 }
 
 export class GarbageLimit {
@@ -78,7 +81,14 @@ export class GarbageLimit {
 
   /** Nothing may use the buffer or any view of it after the running code has returned. */
   discard(buffer: ArrayBufferLike): void {
-    this.#heap?.free(buffer as ArrayBuffer)
+    if (this.#heap === null) return
+    discarded.add(buffer)
+    this.#heap.free(buffer as ArrayBuffer)
+  }
+
+  /** Takes back a `discard` of the running code, because the buffer has a new user. */
+  keep(buffer: ArrayBufferLike): void {
+    discarded.delete(buffer)
   }
 
   #limit(heap: Heap): void {

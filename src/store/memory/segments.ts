@@ -85,11 +85,12 @@ export class Segments {
 
   /**
    * Continues the segment of a single block in `buffer`, which must be at least as long. Only the
-   * first word of the block is copied.
+   * first word of the block is copied. It may be the buffer of a segment that was just released.
    */
   adopt(address: number, buffer: ArrayBufferLike): void {
     const words = this.wordsOf(address)
     const at = this.wordAt(address)
+    garbage.keep(buffer)
     this.#buffers.delete(words.buffer)
     this.#provide(address >>> this.shift, words.length >>> 1, buffer)[at] = words[at] as number
   }

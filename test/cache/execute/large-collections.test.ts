@@ -6,6 +6,7 @@ import { CommandRunner, ListCommand, writeString } from '../../../src/collection
 import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
+import { areFreed, freeDiscardedBuffers } from '../../support/freed-buffers.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
 import { ask, operationOf, setOf } from '../../support/operations.ts'
 
@@ -90,6 +91,20 @@ test('EXPIRE, PERSIST and RENAME copy nothing, and evict next to nothing from a 
     assert.ok(stored(local, key).valueBytes().equals(value))
   }
   assert.ok(stored(local, 'list').tombstone)
+})
+
+test('the memory that RENAME passes on is freed with the new key, not with the old one', async () => {
+  freeDiscardedBuffers()
+  const local = withList(5 * MIB)
+  const value = Buffer.from(stored(local, 'list').valueBytes())
+  ask(local.cache, operationOf(Op.Rename, 'list', 'a'))
+  ask(local.cache, operationOf(Op.Rename, 'a', 'b'))
+  const memory = stored(local, 'b').value
+  assert.equal(await areFreed([memory]), [false])
+  assert.ok(stored(local, 'b').valueBytes().equals(value))
+  ask(local.cache, operationOf(Op.Rename, 'b', 'c'))
+  ask(local.cache, operationOf(Op.Delete, 'c'))
+  assert.equal(await areFreed([memory]), [true])
 })
 
 test('COPY copies a collection once, and both stay independent', () => {
