@@ -22,6 +22,7 @@ import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
+import { ReplyError } from '../wire/reply-error.ts'
 import type { Protocol, ReplyWriter } from '../wire/reply-writer.ts'
 import { CommandReply } from './command-reply.ts'
 
@@ -82,7 +83,7 @@ export class AtomicCommands {
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
-    const keys = commands.flatMap((one) => keysOf(one).map((key) => storedKey(one.database, key)))
+    const keys = commands.flatMap(storedKeysOf)
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
@@ -167,6 +168,22 @@ export class AtomicCommands {
 export function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
   const keys: Buffer[] = []
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
+  return keys
+}
+
+/** Also the target of MOVE or COPY in another database, which must be locked like the others. */
+function storedKeysOf(one: UnitCommand): Buffer[] {
+  const keys = keysOf(one).map((key) => storedKey(one.database, key))
+  const { action, name } = one.command
+  if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys
+  const operation = new Operation()
+  try {
+    action.prepare(one.args, operation)
+    if (operation.targetDatabase !== null) keys.push(storedKey(operation.targetDatabase, operation.valueBytes()))
+  } catch (error) {
+    // The command fails again when it is executed.
+    if (!(error instanceof ReplyError)) throw error
+  }
   return keys
 }
 

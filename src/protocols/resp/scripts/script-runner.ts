@@ -89,6 +89,7 @@ const STAR = 0x2a
 /** In Redis, these commands change the state of the script alone. */
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
+const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
@@ -265,7 +266,13 @@ export class ScriptRunner implements Scripts {
   }
 
   #runAtomically(session: Session, input: ScriptInput, readOnly: boolean, unit: ScriptUnit): Buffer {
-    const atomic = { execute: unit.execute, mayUse: this.#usable(input.keys, unit.spansSlots) }
+    const execute: Execute = (operation) => {
+      // Only the declared keys are locked, not the targets of MOVE and COPY in other databases.
+      const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
+      if (leavesDatabase && unit.spansSlots && !session.cache.cluster.alone) throw new ReplyError(NOT_LOCAL)
+      return unit.execute(operation)
+    }
+    const atomic = { execute, mayUse: this.#usable(input.keys, unit.spansSlots) }
     const context = { session, readOnly, atomic }
     // A transaction executes SELECT after its unit.
     const { database } = session
@@ -360,8 +367,7 @@ export class ScriptRunner implements Scripts {
           },
         }).run()
       } else {
-        if (!mayUseKeys(atomic, command, args))
-          throw new ReplyError('ERR Script attempted to access a non local key in a cluster node')
+        if (!mayUseKeys(atomic, command, args)) throw new ReplyError(NOT_LOCAL)
         executeCommand(command, args, atomic.execute, writer, cache)
         finish()
       }

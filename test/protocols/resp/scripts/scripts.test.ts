@@ -227,6 +227,27 @@ test('members: a script in a transaction has its slot, or only its keys if sever
     }
   }))
 
+test('members: with several slots locked, MOVE and COPY do not overwrite a key of another database', () =>
+  withMembers(async (asks) => {
+    const move = "return redis.pcall('move', KEYS[1], 1)"
+    const refusal = '-ERR Script attempted to access a non local key in a cluster node\r\n'
+    for (const ask of asks) {
+      const queue = [
+        ['MOVE', 'a', '1'],
+        ['COPY', 'a', 'b', 'DB', '1'],
+        ['MOVE', 'a', 'x'],
+        ['EVAL', move, '1', 'a'],
+      ]
+      const setUp = ['SELECT 1', 'MSET a old b old', 'SELECT 0', 'SET a new', 'WATCH c', 'MULTI']
+      for (const command of [...setUp.map((line) => line.split(' ')), ...queue]) await ask(...command)
+      assert.is(await ask('EXEC'), `*4\r\n:0\r\n:0\r\n-ERR value is not an integer or out of range\r\n${refusal}`)
+      assert.is(await ask('EVAL', move, '2', 'a', 'c'), refusal)
+      assert.is(await ask('EVAL', move, '1', 'a'), ':0\r\n')
+      await ask('SELECT', '1')
+      assert.is(await ask('MGET', 'a', 'b'), '*2\r\n$3\r\nold\r\n$3\r\nold\r\n')
+    }
+  }))
+
 test('members: a script uses the selected database', () =>
   withMembers(async (asks) => {
     const source = "return redis.call('incrby', KEYS[1], ARGV[1])"
