@@ -71,6 +71,9 @@ export interface DispatcherContext extends PipelineContext {
 /** The time slice is checked after a reply of this length. */
 const LONG_BYTES = 4096
 
+/** MSET and DEL may exceed the limit for transactions by this factor. Higher: longer pauses. */
+const PLAIN_UNIT_FACTOR = 2
+
 const NO_OUTCOMES: readonly SavedOutcome[] = []
 
 export class Dispatcher {
@@ -470,8 +473,9 @@ export class Dispatcher {
     } else if (action.kind === 'many') {
       this.#commandStats.count(command.id)
       const { maxReplyBytes, maxTransactionBytes } = this.#context
-      // An atomic command runs without a pause, so the limit for transactions applies too.
-      checkKeyCount(command, args, action.atomic ? Math.min(maxReplyBytes, maxTransactionBytes) : maxReplyBytes)
+      // A unit runs without a pause, so the limit for transactions applies too.
+      const unitBytes = maxTransactionBytes * (action.atomic ? 1 : PLAIN_UNIT_FACTOR)
+      checkKeyCount(command, args, action.atomic || command.writes ? Math.min(maxReplyBytes, unitBytes) : maxReplyBytes)
       if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
       else this.#many(action, command.writes, args, silent, 0)
     } else if (action.kind === 'atomic') {
