@@ -42,7 +42,7 @@ export const MAX_BATCHED_BYTES = 16 * 1024
 export const FULL_BATCH_BYTES = 256 * 1024
 /** How long a batch waits for a quiet turn. Lower: more messages. Higher: slower responses. */
 export const MAX_COLLECT_MS = 0.5
-/** How long it waits for the response to the previous batch. Lower: more batches to a slow member. */
+/** How long it waits for the previous response. Lower: more batches to a slow member. */
 export const MAX_HELD_MS = 20
 /**
  * No further operation of a batch is started above this response size. The last value may exceed
