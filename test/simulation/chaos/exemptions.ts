@@ -151,7 +151,7 @@ export class Exemptions {
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
     const [first, second] = this.#timeline.disturbances(since)
     const isOnePause = first?.kind === 'pause' && second === undefined && !this.#timeline.lackedCopies(since)
-    if (isOnePause && this.#plan.nodes > 2 && isConfirmed(change)) return null
+    if (isOnePause && first.members > 2 && isConfirmed(change)) return null
     return this.#timeline.isDivided(history.slot, seen) ? 'divided' : null
   }
 

@@ -158,6 +158,8 @@ export class Timeline {
   agreed(): void {
     // The copies of a process that has left do not count.
     if ([...this.#cluster.instances.values()].some((instance) => this.hasEnded(instance))) return
+    // A copy that waits for its merge may have writes that no other one has.
+    if (this.#divided.size > 0) return
     this.#agreedMs.push(this.#cluster.clock.now())
   }
 

@@ -4,7 +4,8 @@
  * the version that its request found or wrote. So the check needs no search for an order.
  */
 import type { AckMode } from '../../../../src/cache/operation.ts'
-import { AT_VERSION, Entry } from '../../../../src/model/entry.ts'
+import { creationCounter, creationMs } from '../../../../src/model/creation.ts'
+import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
@@ -148,7 +149,7 @@ export class History {
       const content = contentOf(entry)
       const n = entry.origin === '' ? originOf(content) : Number(entry.origin)
       const version = { ms: entry.ms, counter: entry.counter, writer: entry.writer }
-      const isGuess = !stored?.content && entry.createdMs !== AT_VERSION
+      const isGuess = !stored?.content && (creationMs(entry) !== entry.ms || creationCounter(entry) !== entry.counter)
       const result = write(entry, slot, ...rest)
       const request = history.requests.findLast((one) => one.n === n)
       const nowMs = this.#cluster.clock.now()
