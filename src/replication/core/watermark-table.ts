@@ -5,6 +5,7 @@
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { creationCounter, creationMs } from '../../model/creation.ts'
 import type { Entry } from '../../model/entry.ts'
+import { MAX_SKEW_MS } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
@@ -48,7 +49,9 @@ export class WatermarkTable {
    * primary may never have seen that tombstone, so that it has changed a deleted value.
    */
   mayBeDeleted(entry: Entry, slot: number, writerMayLack: boolean): boolean {
-    const ms = writerMayLack ? Math.abs(creationMs(entry)) : entry.ms
+    const createdMs = creationMs(entry)
+    // A guess loses against any tombstone, also against one from a slower clock.
+    const ms = !writerMayLack ? entry.ms : createdMs < 0 ? -createdMs - MAX_SKEW_MS : createdMs
     const purgedMs = this.#ms[slot] as number
     if (entry.tombstone || ms > purgedMs || purgedMs === 0) return false
     const counter = writerMayLack ? creationCounter(entry) : entry.counter

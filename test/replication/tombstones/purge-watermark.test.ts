@@ -219,4 +219,13 @@ test('an old rule from the disk does not make a member discard the other entries
   assert.is(scene.store.slotEntries(SLOT), 1)
 })
 
+test('a guess counts as deleted by a tombstone from a slower clock, and a known creation does not', () => {
+  const known = new WatermarkTable()
+  known.raise(SLOT, { ms: 5000, counter: 0 })
+  const written = entry(KEY, '1', 5100)
+  assert.is(known.mayBeDeleted(written, SLOT, true), false)
+  written.createdMs = -written.ms
+  assert.is(known.mayBeDeleted(written, SLOT, true), true)
+})
+
 test.run()
