@@ -664,7 +664,10 @@ export class Replication {
     const heard = senders.filter(
       (sender) => nowMs - sender.heardMs <= ISOLATED_MS && sender.acknowledgedSince(ISOLATED_MS, nowMs),
     ).length
-    if (heard < senders.length) this.#expectMerge()
+    if (heard < senders.length) {
+      this.#expectMerge()
+      this.#context.checkpoints.keepHolding()
+    }
     this.#hearsHalf = 2 * (heard + 1) >= this.#view.size
   }
 

@@ -90,7 +90,11 @@ export class Checkpoints {
 
   /** A primary has sent its held checkpoints. */
   hold(held: ReadonlyMap<number, Stamp>): void {
-    for (const [slot, { ms }] of held) this.#held.set(slot, ms)
+    for (const [slot, { ms }] of held) {
+      // The slot may be transferred to this member, which may not have noticed any absence.
+      if (!this.#held.has(slot)) this.keepHolding()
+      this.#held.set(slot, ms)
+    }
   }
 
   /** Whether the copy is restored, and may have entries above the held checkpoint of its owner. */
