@@ -109,9 +109,12 @@ export class LocalReplicas implements ReceiverEvents {
     // A late entry of a former primary. It may have been deleted since. If not, the former primary
     // sends it again after it has received the purge watermark.
     const isKnown = store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
-    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
+    const isLate = this.#streams.last(slot) !== receiver
+    if (isLate && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     if (entry.tombstone && entry.writer === '') this.#noteExpiry(entry, slot)
     const outcome = this.apply(entry, slot, this.#handle)
+    // Nobody compares such a copy, and the former primary may end before its own merge.
+    if (isLate && outcome === 'applied' && !table.isInSync(slot)) table.markMerged(slot, 'none')
     this.#endRequest(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1

@@ -34,6 +34,14 @@ test('writes to one key in one message are applied in order, and an older one am
   assert.is(scene.store.slotEntries(SLOT), 21)
 })
 
+test('a late entry of a former primary must be merged, if the copy is not in sync', () => {
+  const scene = new Scene().streamed(LATER, 'v')
+  assert.not(scene.table.needsMerge(SLOT))
+  scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}late`, 'v', EARLIER.ms + 1, 0, EARLIER.name))
+  scene.pass(10)
+  assert.ok(scene.table.needsMerge(SLOT))
+})
+
 test('a copy that differs from its primary is not in sync until a snapshot was applied', () => {
   const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
   assert.ok(scene.table.isInSync(SLOT))
