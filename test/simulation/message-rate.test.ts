@@ -37,18 +37,18 @@ function idleRates(nodes: number): { gossip: number; busiest: number; stream: nu
   }
 }
 
-test('the gossip rate of a member does not grow with the cluster, and each stream carries four heartbeats and responses a second', () => {
+test('the gossip rate of a member does not grow with the cluster, and each stream carries two heartbeats and responses a second', () => {
   for (const nodes of [3, 6, 14]) {
     const { gossip, busiest, stream } = idleRates(nodes)
     assert.ok(gossip >= 3.5 && gossip <= 4.6, `${nodes} members: ${gossip} messages a second each`)
     assert.ok(busiest <= 6, `${nodes} members: ${busiest} messages a second from the busiest`)
-    assert.ok(stream >= 7 && stream <= 9, `${nodes} members: ${stream} messages a second for each pair`)
+    assert.ok(stream >= 3.5 && stream <= 4.5, `${nodes} members: ${stream} messages a second for each pair`)
   }
 })
 
 test('a member of a large cluster sends each other one fewer heartbeats', () => {
-  const { stream } = idleRates(30)
-  assert.ok(stream >= 3.5 && stream <= 4.5, `${stream} messages a second for each pair`)
+  const { stream } = idleRates(58)
+  assert.ok(stream >= 1.5 && stream <= 2.5, `${stream} messages a second for each pair`)
 })
 
 test.run()

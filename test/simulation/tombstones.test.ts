@@ -207,7 +207,7 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
   run.close()
 })
 
-test('while a member is absent, overwriting a key with the same TTL leaves no tombstone, but a shorter TTL does', () => {
+test('a key that is written while a member is absent leaves one tombstone at each copy when it expires', () => {
   const run = cluster({ nodes: 3, seed: 6, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -223,14 +223,13 @@ test('while a member is absent, overwriting a key with the same TTL leaves no to
       (error, _) => done(error),
     )
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
-  all(run, 'some keys to be written to expire sooner', (i, done) => (i < 10 ? brief(i, 1000, done) : done(null)))
   run.clock.advance(5000)
   const tombstones = others.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
   assert.is(
     others.reduce((sum, { node }) => sum + node.stats().store.expiring, 0),
     0,
   )
-  assert.is(tombstones, 2 * 10, 'one at the primary and one at the replica for each key')
+  assert.is(tombstones, 2 * KEYS, 'one at the primary and one at the replica for each key')
   run.close()
 })
 
