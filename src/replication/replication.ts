@@ -513,14 +513,18 @@ export class Replication {
     )
   }
 
-  /** Whether all copies that are assigned to this member are in sync now. */
+  /**
+   * Whether all copies that are assigned to this member are in sync now. A full member that has
+   * taken over slots does not wait for copies: after a restart of all, no member would be ready.
+   */
   assignedSlotsInSync(): boolean {
     const self = this.#context.self().name
+    const waits = this.#failover.failedOverTotal === 0 || this.#localReplicas.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const role = this.#table.role(slot)
       if (role === Role.Primary || role === Role.Migrating) continue
-      if (this.#table.term(slot) === null || (this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot)))
-        return false
+      if (this.#table.term(slot) === null) return false
+      if (waits && this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot)) return false
     }
     return true
   }

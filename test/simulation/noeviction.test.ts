@@ -10,6 +10,7 @@ import { AckMode } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
+import { Disks } from '../support/disks.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: noeviction')
@@ -200,6 +201,29 @@ test('a key that is deleted between two attempts to merge it stays deleted', () 
     assert.is(found, undefined, `after ${afterMs} ms`)
     run.close()
   }
+})
+
+test('full members become ready after all have restarted, although some replicas do not fit', () => {
+  const run = cluster({ nodes: 3, seed: 1, node: { evictionPolicy: 'noeviction', maxMemoryBytes: 4 * MIB } })
+  run.watcher = new Disks(1)
+  run.startAll()
+  run.untilReady()
+  const names = [...run.instances.keys()]
+  const stored: string[] = []
+  for (let i = 0; i < 1500; i++) {
+    set(run.instance('jackdaw-0'), `key-${i}`, VALUE.slice(0, 6000), (error) => error ?? stored.push(`key-${i}`))
+    if (i % 10 === 0) run.clock.advance(20)
+  }
+  run.clock.advance(10_000)
+  assert.is.not(run.disagreement(), null, 'some replicas are incomplete')
+  for (const name of names) run.kill(name)
+  for (const name of names) run.start(name)
+  run.untilReady()
+  let found = 0
+  for (const key of stored) get(run.instance('jackdaw-1'), key, (_error, value) => value && found++)
+  run.clock.advance(5000)
+  assert.is(found, stored.length)
+  run.close()
 })
 
 test.run()
