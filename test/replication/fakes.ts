@@ -15,6 +15,7 @@ import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { Checkpoints } from '../../src/replication/core/checkpoints.ts'
 import type { Context, Members } from '../../src/replication/core/context.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
+import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
 import type { DigestCheck, ReplicaStatus } from '../../src/replication/stream/frames.ts'
 import type { ReceiverEvents, ReplicationReceiver } from '../../src/replication/stream/receiver.ts'
@@ -40,6 +41,18 @@ export function entry(key: string, value: string, ms: number, counter: number = 
 
 export function newStore(maxMemoryBytes: number = 512 * 1024 * 1024): Store {
   return createStore({ maxMemoryBytes, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 }, new SeededRandom(1))
+}
+
+/** A slot table whose events have no listener. */
+export function newTable(): SlotTable {
+  return new SlotTable({
+    nowMs: () => 0,
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+    onFailover: () => {},
+  })
 }
 
 export const ALL_LIVE: Members = {

@@ -137,10 +137,8 @@ export class Checkpoints {
    */
   onEvicted(slot: number, { ms }: Stamp, inSyncMs: number): void {
     const { log } = this.#options.store
-    if (log === null || ms < this.#msOf(slot) || !this.#table.isInSync(slot) || this.#held.has(slot)) return
-    // Slots with equal checkpoints share a failover.
-    const roundedMs = Math.ceil((ms + 1) / CHECKPOINT_STEP_MS) * CHECKPOINT_STEP_MS
-    log.checkpoints[slot] = Math.max(ms, Math.min(roundedMs, Math.floor(inSyncMs)))
+    if (log === null || ms < this.#msOf(slot) || !this.#table.isInSync(slot)) return
+    log.checkpoints[slot] = Math.max(ms, Math.min(stepAfter(ms), Math.floor(inSyncMs)))
     log.writeCheckpoint(slot)
   }
 
@@ -189,10 +187,15 @@ export class Checkpoints {
       // A write from a slower clock arrives later than its version says.
       const completeMs = Math.floor(currentMs - VERSION_LAG_MS)
       const heldMs = this.#held.get(slot)
-      // All held slots use the highest watermark, because each checkpoint needs its own failover.
-      const purgedMs = watermarks.of(slot).ms > (heldMs ?? 0) ? Math.min(watermarks.highestMs, completeMs) : 0
-      store.log.checkpoints[slot] =
-        heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
+      const purgedMs = watermarks.of(slot).ms
+      if (heldMs === undefined) store.log.checkpoints[slot] = Math.max(this.#msOf(slot), completeMs)
+      else if (purgedMs <= heldMs) store.log.checkpoints[slot] = heldMs
+      else {
+        // All held slots use the highest watermark, because each checkpoint needs its own failover.
+        // One that a later eviction has raised stays.
+        const evictedMs = Math.min(this.#msOf(slot), stepAfter(purgedMs))
+        store.log.checkpoints[slot] = Math.max(heldMs, evictedMs, Math.min(watermarks.highestMs, completeMs))
+      }
     }
     store.log.writeCheckpoints()
   }
@@ -200,4 +203,9 @@ export class Checkpoints {
   #msOf(slot: number): number {
     return this.#options.store.log?.checkpoints[slot] ?? 0
   }
+}
+
+/** Rounds up, because slots with equal checkpoints share a failover. */
+function stepAfter(ms: number): number {
+  return Math.ceil((ms + 1) / CHECKPOINT_STEP_MS) * CHECKPOINT_STEP_MS
 }

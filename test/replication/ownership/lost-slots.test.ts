@@ -3,21 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
-import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { LostSlots } from '../../../src/replication/ownership/lost-slots.ts'
-import { peer, term } from '../fakes.ts'
+import { newTable, peer, term } from '../fakes.ts'
 
 const test = suite('lost slots')
 
 test('slots are found once, and only when the same process of their last owner is back', () => {
-  const table = new SlotTable({
-    nowMs: () => 0,
-    isGone: () => false,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
+  const table = newTable()
   const slots = new LostSlots({ logger: SILENT, table })
   table.adopt(1, term('one', 1))
   table.adopt(2, term('one', 2))

@@ -8,10 +8,9 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { encodeTable } from '../../../src/replication/core/messages.ts'
-import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { RoutingTableBroadcast } from '../../../src/replication/ownership/routing-table.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { FakeNetwork, newStore, peer, term } from '../fakes.ts'
+import { FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
 
 const test = suite('routing table broadcast')
 
@@ -54,14 +53,7 @@ class Scene {
       },
       routesChangedSoon: () => {},
       tablePublished: () => {},
-      table: new SlotTable({
-        nowMs: () => 0,
-        isGone: () => false,
-        routesChanged: () => {},
-        publicationChanged: () => {},
-        onDeposed: () => {},
-        onFailover: () => {},
-      }),
+      table: newTable(),
       view: () =>
         new ClusterView({
           ringNames: [],

@@ -12,14 +12,14 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
-import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { Role } from '../../../src/replication/core/slot-table.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
 import { type ReceiverEvents, ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, type FakeCalls, FakeLink, FakeNetwork, newStore, peer, term } from '../fakes.ts'
+import { contextOf, entry, type FakeCalls, FakeLink, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
 
 const test = suite('ownership transfer')
 
@@ -45,14 +45,7 @@ class Member {
   readonly hybrid: HybridClock
   readonly replicas: Replicas
   readonly transfer: OwnershipTransfer
-  readonly table = new SlotTable({
-    nowMs: () => 0,
-    isGone: () => false,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
+  readonly table = newTable()
   view = new ClusterView({ ringNames: ['a', 'b'], present: [], confirmedGone: [], replicas: 1 })
   leaving = false
   /** The slots that the member took in a transfer, as it would publish them. */

@@ -4,11 +4,10 @@ import * as assert from 'uvu/assert'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
-import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import type { SnapshotJob, SnapshotSender } from '../../../src/replication/stream/snapshot.ts'
 import { FailoverFetch } from '../../../src/replication/sync/failover-fetch.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, FakeNetwork, peer, term } from '../fakes.ts'
+import { contextOf, FakeNetwork, newTable, peer, term } from '../fakes.ts'
 
 const test = suite('failover fetch')
 
@@ -18,14 +17,7 @@ const NAMES = ['me', 'other']
 class Scene {
   readonly clock = new FakeClock()
   readonly network = new FakeNetwork(this.clock)
-  readonly table = new SlotTable({
-    nowMs: () => 0,
-    isGone: () => false,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
+  readonly table = newTable()
   readonly failoverFetch: FailoverFetch
   /** The slots in the order in which they were sent. */
   readonly sent: number[] = []

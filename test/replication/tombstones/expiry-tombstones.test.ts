@@ -5,10 +5,9 @@ import type { Entry } from '../../../src/model/entry.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
-import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { ExpiryTombstones } from '../../../src/replication/tombstones/expiry-tombstones.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, FakeNetwork, newStore, peer, term } from '../fakes.ts'
+import { contextOf, entry, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
 
 const test = suite('expiry tombstones')
 
@@ -32,14 +31,7 @@ class Scene {
       confirmedGone: [],
       replicas: 1,
     })
-    const table = new SlotTable({
-      nowMs: () => 0,
-      isGone: () => false,
-      routesChanged: () => {},
-      publicationChanged: () => {},
-      onDeposed: () => {},
-      onFailover: () => {},
-    })
+    const table = newTable()
     table.take(SLOT, term('me', 1))
     const context = contextOf({
       self: () => peer('me'),

@@ -8,12 +8,11 @@ import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
-import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { WatermarkTable } from '../../../src/replication/core/watermark-table.ts'
 import type { ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { PurgeWatermarks } from '../../../src/replication/tombstones/purge-watermark.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, FakeNetwork, newStore, peer, term } from '../fakes.ts'
+import { contextOf, entry, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
 
 const test = suite('purge watermarks')
 
@@ -25,14 +24,7 @@ class Scene {
   readonly clock = new FakeClock()
   readonly hybrid = new HybridClock(this.clock)
   readonly store = newStore()
-  readonly table = new SlotTable({
-    nowMs: () => 0,
-    isGone: () => false,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
+  readonly table = newTable()
   readonly known = new WatermarkTable()
   readonly watermarks: PurgeWatermarks
   /** The replica, and the time of its last acknowledgement. */
