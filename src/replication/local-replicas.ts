@@ -37,6 +37,7 @@ import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { type ReceiverEvents, ReplicationReceiver } from './stream/receiver.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
+import { SnapshotKind } from './stream/snapshot.ts'
 import type { EvictedKeys } from './tombstones/evicted-keys.ts'
 import type { PurgeWatermarks } from './tombstones/purge-watermark.ts'
 
@@ -112,12 +113,35 @@ export class LocalReplicas implements ReceiverEvents {
     const isLate = this.#streams.last(slot) !== receiver
     if (isLate && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     if (entry.tombstone && entry.writer === '') this.#noteExpiry(entry, slot)
-    const outcome = this.apply(entry, slot, this.#handle)
-    // Nobody compares such a copy, and the former primary may end before its own merge.
-    if (isLate && outcome === 'applied' && !table.isInSync(slot)) table.markMerged(slot, 'none')
+    let outcome = this.apply(entry, slot, this.#handle)
+    if (isLate) this.#noteLate(slot, outcome)
+    else if (outcome === 'stale' && this.#dropRemoved(entry, slot)) outcome = this.apply(entry, slot)
     this.#endRequest(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
+  }
+
+  /** The owner may lack an entry of a former primary, which may end before its own merge. */
+  #noteLate(slot: number, outcome: ApplyResult): void {
+    const { table } = this.#context
+    if (outcome === 'applied' && !table.holds(slot)) table.markMerged(slot, 'none')
+  }
+
+  /**
+   * Drops the entry that wins against `streamed`, if the primary has had it. It has evicted that
+   * entry, and written the key again after a step back of the clock.
+   */
+  #dropRemoved(streamed: Entry, slot: number): boolean {
+    const { store, table } = this.#context
+    const { key, keyStart, keyEnd } = streamed
+    const found = this.#found
+    return (
+      table.isInSync(slot) &&
+      !table.needsMerge(slot) &&
+      store.peek(key, keyStart, keyEnd, found, slot) &&
+      compareEntries(found, streamed) > 0 &&
+      store.drop(key, keyStart, keyEnd, found)
+    )
   }
 
   /** A tombstone without a writer does not say why its key is gone, but the old entry does. */
@@ -137,7 +161,8 @@ export class LocalReplicas implements ReceiverEvents {
     const { store, table, watermarks } = this.#context
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
-    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
+    const isLate = this.#streams.last(slot) !== receiver
+    if (isLate && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     if (isKnown && compareEntries(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
     const { collection } = this.#commands
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
@@ -150,7 +175,9 @@ export class LocalReplicas implements ReceiverEvents {
     entry.setValue(collection.buffer, collection.start, collection.end)
     // An entry that is sent on must not refer to the store.
     if (table.role(slot) !== Role.None) entry.setValue(Buffer.from(entry.valueBytes()))
-    return this.apply(entry, slot, this.#handle, delta) === 'full' ? slot : -1
+    const outcome = this.apply(entry, slot, this.#handle, delta)
+    if (isLate) this.#noteLate(slot, outcome)
+    return outcome === 'full' ? slot : -1
   }
 
   /** The primary has admitted the unit. An overdrawn store takes only the entries that fit. */
@@ -246,8 +273,7 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.hybrid.observe(entry)
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
     this.#context.table.copyReceived(slot)
-    const role = this.#context.table.role(slot)
-    if (role === Role.Primary || role === Role.Migrating) {
+    if (this.#context.table.holds(slot)) {
       if (outcome === 'applied') {
         this.#parts.replicas.append(entry, slot)
         if (this.#context.changes.isObserved)
@@ -264,11 +290,26 @@ export class LocalReplicas implements ReceiverEvents {
     return outcome
   }
 
+  /** Applies an entry of a snapshot. */
+  snapshotEntry(from: PeerIdentity, entry: Entry, slot: number, kind: SnapshotKind): ApplyResult {
+    const { hybrid, store, table, watermarks } = this.#context
+    // A former primary has not discarded what may have been deleted.
+    const isLate = kind === SnapshotKind.Fill && !sameProcess(this.#streams.last(slot)?.peer ?? null, from)
+    const { key, keyStart, keyEnd } = entry
+    if (isLate && watermarks.mayBeDeleted(entry, slot, !store.peek(key, keyStart, keyEnd, this.#found, slot)))
+      return 'stale'
+    // If this primary has removed the expired entry, it must not report its end again.
+    const isOver = table.isPrimary(slot) && !entry.needsTombstone && entry.isExpired(hybrid.physicalMs())
+    const outcome = kind === SnapshotKind.Mirror || isOver ? this.#applyMirrored(entry, slot) : this.apply(entry, slot)
+    if (isLate) this.#noteLate(slot, outcome)
+    return outcome
+  }
+
   /**
    * Applies an entry of a copy that was in sync with this member. If it is missing here, this
    * member has removed it, and the replicas remove it as well.
    */
-  applyMirrored(entry: Entry, slot: number): ApplyResult {
+  #applyMirrored(entry: Entry, slot: number): ApplyResult {
     const { hybrid, store, table } = this.#context
     const isNewer = compareStamps(entry, hybrid.current()) > 0
     if (isNewer || store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot))
@@ -472,7 +513,7 @@ export class LocalReplicas implements ReceiverEvents {
     }
     let changed = false
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!table.isInSync(slot) || table.isPrimary(slot) || table.role(slot) === Role.Migrating) continue
+      if (!table.isInSync(slot) || table.holds(slot)) continue
       if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS) continue
       const term = table.knownTerm(slot)
       if (members.isGone(term.name, term.generation)) continue

@@ -57,7 +57,7 @@ import { ReplicationInfo } from './replication-info.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { IN_SYNC_SPAN_MS, type ReplicationSender } from './stream/sender.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
-import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
+import { encodeSnapshotAck, readSnapshotMessage, type SnapshotKind } from './stream/snapshot.ts'
 import { CopyMerge } from './sync/copy-merge.ts'
 import { FailoverFetch } from './sync/failover-fetch.ts'
 import { TagRuleSync } from './sync/tag-rule-sync.ts'
@@ -398,6 +398,10 @@ export class Replication {
     const isPrimary = this.#table.isPrimary(slot)
     // Only a primary replaces an expired entry by a tombstone.
     const mayBeMissed = (evicted || (!isPrimary && entry.needsTombstone)) && this.#evictedKeys.onEvicted(entry, slot)
+    // An evicted entry may have replaced a value that an absent member still has. A replica may
+    // become the primary that this member returns to.
+    if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
+      this.#replicas.writeWatermark(slot)
     if (!isPrimary) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()
@@ -405,9 +409,6 @@ export class Replication {
     }
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
-    // An evicted entry may have replaced a value that an absent member still has.
-    if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
-      this.#replicas.writeWatermark(slot)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
       this.#replicas.writeDrop(entry, slot, mayBeMissed)
   }
@@ -521,8 +522,7 @@ export class Replication {
     const self = this.#context.self().name
     const waits = this.#failover.failedOverTotal === 0 || this.#localReplicas.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const role = this.#table.role(slot)
-      if (role === Role.Primary || role === Role.Migrating) continue
+      if (this.#table.holds(slot)) continue
       if (this.#table.term(slot) === null) return false
       if (waits && this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot)) return false
     }
@@ -692,13 +692,8 @@ export class Replication {
     return closeOnMalformed(link, this.#context.logger, {
       message: (message) => {
         const refused = new Set<number>()
-        const apply = (entry: Entry, slot: number, isMirror: boolean): void => {
-          // If this primary has removed the expired entry, it must not report its end again.
-          const isOver =
-            this.#table.isPrimary(slot) && !entry.needsTombstone && entry.isExpired(this.#context.hybrid.physicalMs())
-          const outcome =
-            isMirror || isOver ? this.#localReplicas.applyMirrored(entry, slot) : this.#localReplicas.apply(entry, slot)
-          if (outcome === 'full') refused.add(slot)
+        const apply = (entry: Entry, slot: number, kind: SnapshotKind): void => {
+          if (this.#localReplicas.snapshotEntry(link.peer, entry, slot, kind) === 'full') refused.add(slot)
         }
         const number = readSnapshotMessage(message, apply, (slot) => {
           this.#localReplicas.snapshotBegins(link.peer, slot)

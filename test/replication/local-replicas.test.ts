@@ -8,9 +8,10 @@ import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { ValueKind } from '../../src/model/item.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
-import { sameTerm } from '../../src/placement/index.ts'
+import { sameTerm, type Term } from '../../src/placement/index.ts'
 import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { ReplicaState } from '../../src/replication/stream/sender.ts'
+import { SnapshotKind } from '../../src/replication/stream/snapshot.ts'
 import { entry, peer, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
@@ -34,12 +35,48 @@ test('writes to one key in one message are applied in order, and an older one am
   assert.is(scene.store.slotEntries(SLOT), 21)
 })
 
-test('a late entry of a former primary must be merged, if the copy is not in sync', () => {
+test('a late entry of a former primary must be merged, whether the copy is in sync or not', () => {
+  for (const isInSync of [false, true]) {
+    const scene = new Scene().streamed(LATER, 'v').compared(LATER, isInSync)
+    assert.not(scene.table.needsMerge(SLOT))
+    scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}late`, 'v', EARLIER.ms + 1, 0, EARLIER.name))
+    scene.pass(10)
+    assert.ok(scene.table.needsMerge(SLOT))
+  }
+})
+
+test('a snapshot of a former primary brings back no entry that may have been deleted', () => {
   const scene = new Scene().streamed(LATER, 'v')
+  scene.localReplicas.watermarks(new Map([[SLOT, { ms: 150, counter: 0 }]]))
+  const fill = ({ name }: Term, ms: number): string =>
+    scene.localReplicas.snapshotEntry(peer(name), entry(`{${KEY}}${ms}`, 'v', ms), SLOT, SnapshotKind.Fill)
+  assert.is(fill(EARLIER, 140), 'stale')
+  assert.is(fill(LATER, 141), 'applied')
   assert.not(scene.table.needsMerge(SLOT))
-  scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}late`, 'v', EARLIER.ms + 1, 0, EARLIER.name))
-  scene.pass(10)
+  assert.is(fill(EARLIER, 160), 'applied')
   assert.ok(scene.table.needsMerge(SLOT))
+})
+
+test('an in-sync copy takes an earlier version from its primary, which has evicted the later one', () => {
+  const scene = new Scene().streamed(EARLIER, 'evicted').compared(EARLIER, true)
+  scene.of(EARLIER.name).writeEntry(entry(KEY, 'new', EARLIER.ms - 50, 0, EARLIER.name))
+  const found = new Entry()
+  assert.ok(scene.pass(10).store.peek(Buffer.from(KEY), 0, KEY.length, found))
+  assert.is(found.valueBytes().toString(), 'new')
+})
+
+test('a copy with entries to merge does not accept a transfer', () => {
+  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
+  const calls = scene.network.join(peer(EARLIER.name))
+  const accepted: number[] = []
+  for (const into of ['none', peer(EARLIER.name)] as const) {
+    scene.table.markMerged(SLOT, into)
+    calls.call('me', CallKind.TransferOffer, encodeSlotSet(SlotSet.of([SLOT])), 100, (_failure, body) =>
+      accepted.push(SlotSet.decode(new ByteReader(body as Buffer, 4)).size),
+    )
+    scene.pass(10)
+  }
+  assert.equal(accepted, [0, 1])
 })
 
 test('a copy that differs from its primary is not in sync until a snapshot was applied', () => {
@@ -93,11 +130,13 @@ test('a mirrored entry that the primary lacks was removed there: it is not store
   const scene = new Scene()
   scene.table.take(SLOT, term('me', 100))
   scene.store.apply(entry(KEY, 'old', 50), 0)
-  assert.is(scene.localReplicas.applyMirrored(entry(KEY, 'new', 60), SLOT), 'applied')
-  assert.is(scene.localReplicas.applyMirrored(entry(`{${KEY}}removed`, 'v', 60), SLOT), 'stale')
+  const mirror = (sent: Entry): string =>
+    scene.localReplicas.snapshotEntry(peer('one'), sent, SLOT, SnapshotKind.Mirror)
+  assert.is(mirror(entry(KEY, 'new', 60)), 'applied')
+  assert.is(mirror(entry(`{${KEY}}removed`, 'v', 60)), 'stale')
   assert.is(scene.store.slotEntries(SLOT), 1)
   const later = entry(`{${KEY}}later`, 'v', scene.hybrid.current().ms + 1000)
-  assert.is(scene.localReplicas.applyMirrored(later, SLOT), 'applied', 'it is newer than any removal')
+  assert.is(mirror(later), 'applied', 'it is newer than any removal')
 })
 
 test('a delta is applied to the version before it, and without this version the whole entry is requested', () => {

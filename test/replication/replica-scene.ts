@@ -11,16 +11,15 @@ import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
 import { CopyState, decodeSlotSet, encodeDeletable, encodeSlotStatus } from '../../src/replication/core/messages.ts'
-import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
-import type { SnapshotJob, SnapshotSender } from '../../src/replication/stream/snapshot.ts'
+import { type SnapshotJob, SnapshotKind, type SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { CopyMerge } from '../../src/replication/sync/copy-merge.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { contextOf, entry, FakeLink, FakeNetwork, newStore, peer, term } from './fakes.ts'
+import { contextOf, entry, FakeLink, FakeNetwork, newStore, newTable, peer, term } from './fakes.ts'
 
 export const KEY = 'k'
 export const SLOT = slotOf(Buffer.from(KEY))
@@ -32,14 +31,7 @@ export class Scene {
   readonly hybrid = new HybridClock(this.clock)
   readonly store = newStore()
   readonly network = new FakeNetwork(this.clock)
-  readonly table = new SlotTable({
-    nowMs: () => 0,
-    isGone: () => false,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
+  readonly table = newTable()
   readonly localReplicas: LocalReplicas
   readonly copyMerge: CopyMerge
   /** The members to which the copy was sent, each time. */
@@ -104,7 +96,7 @@ export class Scene {
 
   #snapshotsTo(name: string): SnapshotSender {
     const send = (job: SnapshotJob): void => {
-      this.sentTo.push(job.isMirror === true ? `${name}, mirrored` : name)
+      this.sentTo.push(job.kind === SnapshotKind.Mirror ? `${name}, mirrored` : name)
       this.clock.after(1, () => job.done(this.isDelivered, this.isRefused))
     }
     return { isOpen: true, send } as unknown as SnapshotSender

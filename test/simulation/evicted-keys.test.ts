@@ -6,6 +6,8 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, type Operation } from '../../src/cache/operation.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { Asked, deleteOf, getOf, setOf } from '../support/operations.ts'
 
@@ -108,5 +110,36 @@ test('a replica reports the evictions of its primary, which has crashed in the m
       run.kill((first as Instance).name)
     },
   }))
+
+test('a value does not return to a primary that has evicted its replacement as a replica', () => {
+  const run = cluster({ nodes: 5, seed: 1 })
+  run.startAll()
+  run.untilAgreed()
+  const [outside, crashing, ...others] = [...run.instances.values()] as [Instance, Instance, Instance, ...Instance[]]
+  each(run, crashing, KEYS, (i) => setOf(`changed-${i}`, 'old'))
+  for (const { host } of [crashing, ...others]) {
+    run.network.cut(host, outside.host)
+    run.network.cut(outside.host, host)
+  }
+  run.clock.advance(20_000)
+  each(run, crashing, KEYS, replace)
+  run.clock.advance(1000)
+  for (const { node } of others) {
+    const { replication, store } = node.internals
+    for (let i = 0; i < KEYS; i++) {
+      const [key, entry] = [Buffer.from(`changed-${i}`), new Entry()]
+      if (replication.isPrimary(slotOf(key)) || !store.peek(key, 0, key.length, entry)) continue
+      const evicted = entry.copy()
+      store.drop(key, 0, key.length, evicted)
+      replication.onEntryDropped(evicted, slotOf(key), true)
+    }
+  }
+  run.kill(crashing.name)
+  run.clock.advance(10_000)
+  run.network.joinAll()
+  run.clock.advance(30_000)
+  assert.not(each(run, others[0], KEYS, (i) => getOf(`changed-${i}`)).includes('old'))
+  run.close()
+})
 
 test.run()

@@ -154,6 +154,11 @@ export class SlotTable {
     return this.#roles[slot] === Role.Primary
   }
 
+  /** Whether this member is primary of the slot, or may be again because its transfer is open. */
+  holds(slot: number): boolean {
+    return this.#roles[slot] === Role.Primary || this.#roles[slot] === Role.Migrating
+  }
+
   /** Number of slots that this member is primary of. */
   get primaries(): number {
     return this.#primaries.size

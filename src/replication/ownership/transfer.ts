@@ -3,7 +3,7 @@
  * requests wait for one round trip.
  *
  * 1. The primary offers a batch of slots. The target responds with a new number and the slots that
- * it has in sync.
+ * it has in sync, with nothing to merge.
  *
  * 2. The primary stops executing requests for these slots, and writes a transfer record with a new
  * term into the streams of all replicas, after the last write.
@@ -171,8 +171,7 @@ export class OwnershipTransfer {
    */
   takeNewTerm(slots: SlotSet, hasQuorum: boolean, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
-    for (const slot of slots)
-      assert(table.isPrimary(slot) || table.role(slot) === Role.Migrating, 'a new term for a slot of another member')
+    for (const slot of slots) assert(table.holds(slot), 'a new term for a slot of another member')
     const self = this.#context.self()
     const term: Term = { ...this.#stampAbove(slots), ...self, hasQuorum, from }
     this.#replicas.writeTransfer(0, term, slots)
@@ -286,6 +285,8 @@ export class OwnershipTransfer {
     if (!this.#context.leaving()) {
       const theirs = table.ownedBy(from.name, from.generation)
       accepted.addAll(table.inSyncSet().retainAll(slots).retainAll(theirs).removeAll(table.activeSlots))
+      // The replicas stay in sync through a transfer, so they must have all entries of this copy.
+      for (const slot of accepted) if (table.needsMerge(slot)) accepted.delete(slot)
     }
     this.#expireOffers(clock.now())
     const number = this.#nextNumber++

@@ -33,13 +33,14 @@ import {
   MAX_SKIPPED_BEATS,
   MEMBERS_PER_QUIET_BEAT,
   QUIET_BEAT_MS,
+  QUIET_TICK_MS,
   REFOLLOW_MS,
   SILENT_MS,
   UNREACHABLE_AFTER_MS,
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
 import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
-import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
+import { SnapshotKind, SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
 import { MissedWrites } from './missed-writes.ts'
 
@@ -103,7 +104,7 @@ export class Replicas {
   isChanging(nowMs: number): boolean {
     if (this.#dirty || this.#missedWrites.isPending) return true
     for (const sender of this.#senders.values())
-      if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_BEAT_MS) return true
+      if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_TICK_MS) return true
     return false
   }
 
@@ -493,6 +494,7 @@ export class Replicas {
     snapshots.send({
       slot,
       since: ZERO_STAMP,
+      kind: SnapshotKind.Fill,
       done: (delivered) => {
         // A newer snapshot may be in progress.
         if (sender.state(slot) !== ReplicaState.SendingSnapshot || sender.sinceMs.get(slot) !== begunMs) return

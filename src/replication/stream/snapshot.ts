@@ -20,15 +20,24 @@ import type { SlotStore } from '../core/slot-store.ts'
 import { MAX_SNAPSHOT_ENTRIES_READ, SNAPSHOT_MESSAGE_BYTES, SNAPSHOT_WINDOW_BYTES } from '../options.ts'
 
 const U32_BYTES = 4
-/** The flag of `SnapshotJob.isMirror`. */
-const IS_MIRROR = 1
+
+/** Why a copy is sent. */
+export const SnapshotKind = {
+  /** For the owner of the slot or a candidate, which may lack entries. */
+  Merge: 0,
+  /** For an owner that has had all entries of this copy, and has removed those that it lacks. */
+  Mirror: 1,
+  /** From a primary, for its replica. */
+  Fill: 2,
+} as const
+export type SnapshotKind = (typeof SnapshotKind)[keyof typeof SnapshotKind]
 
 export interface SnapshotJob {
   readonly slot: number
   /** Sends only entries with this stamp or a higher one. */
   readonly since: Stamp
-  /** The receiver has had all entries of this copy, and has removed those that it lacks. */
-  readonly isMirror?: boolean
+  /** `Merge` by default. */
+  readonly kind?: SnapshotKind
   /** `refused`: the receiver had no memory for some of the entries. */
   readonly done: (delivered: boolean, refused: boolean) => void
 }
@@ -150,7 +159,7 @@ export class SnapshotSender {
   #addEntries(job: SnapshotJob): boolean {
     const start = this.#writer
       .u16(job.slot)
-      .u8(job.isMirror === true ? IS_MIRROR : 0)
+      .u8(job.kind ?? SnapshotKind.Merge)
       .u32(0).length
     let entries = 0
     this.#position = this.#store.scanSlot(job.slot, this.#position, (entry) => {
@@ -181,7 +190,7 @@ export class SnapshotSender {
  */
 export function readSnapshotMessage(
   message: Buffer,
-  apply: (entry: Entry, slot: number, isMirror: boolean) => void,
+  apply: (entry: Entry, slot: number, kind: SnapshotKind) => void,
   begin?: (slot: number) => void,
 ): number {
   const reader = new ByteReader(message)
@@ -192,13 +201,13 @@ export function readSnapshotMessage(
   const entry = new Entry()
   while (reader.remaining > 0) {
     const slot = reader.u16() % SLOT_COUNT
-    const isMirror = reader.u8() === IS_MIRROR
+    const kind = reader.u8() as SnapshotKind
     const entries = reader.u32()
     begin?.(slot)
     for (let i = 0; i < entries; i++) {
       const length = reader.u32()
       const start = reader.skip(length)
-      apply(decodeEntry(new ByteReader(message, start, start + length), entry), slot, isMirror)
+      apply(decodeEntry(new ByteReader(message, start, start + length), entry), slot, kind)
     }
   }
   return number

@@ -27,6 +27,7 @@ import { Role } from '../core/slot-table.ts'
 import { CALL_TIMEOUT_MS, DELETED_ENTRIES_PER_TURN, FULL_OWNER_MS, RESTORED_ENTRIES_PER_REVIEW } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
+import { SnapshotKind } from '../stream/snapshot.ts'
 import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
 
 export interface CopyMergeParts {
@@ -127,7 +128,8 @@ export class CopyMerge {
           if (refused.size > 0) clock.after(FULL_OWNER_MS, () => this.#busy.removeAll(refused))
           if (arrived.size > 0) this.#confirm(arrived, owner)
         }
-        snapshots.send({ slot, since: ZERO_STAMP, isMirror: !table.needsMerge(slot), done })
+        const kind = table.needsMerge(slot) ? SnapshotKind.Merge : SnapshotKind.Mirror
+        snapshots.send({ slot, since: ZERO_STAMP, kind, done })
       }
     })
   }

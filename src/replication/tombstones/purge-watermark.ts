@@ -6,8 +6,8 @@
  * since. A copy that was last in sync below the watermark therefore discards these entries before
  * it follows a primary, sends entries, or takes over. It keeps its tombstones.
  *
- * While another member may have entries to merge, an entry that the primary evicts counts as a
- * purged tombstone. If the primary has to give up the slot instead, see `evicted-keys.ts`.
+ * While another member may have entries to merge, an entry that a copy evicts counts as a
+ * purged tombstone. If its primary has to give up the slot instead, see `evicted-keys.ts`.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
  * discards the entries that were created at or below the watermark. If the owner may never have
@@ -220,8 +220,7 @@ export class PurgeWatermarks {
   /** A loop over many slots passes the times, which are the same for all. */
   #inSyncMs(slot: number, ownMs = this.#context.hybrid.physicalMs(), earliestMs = this.#timeOf(0)): number {
     const { table } = this.#context
-    const role = table.role(slot)
-    const holds = role === Role.Primary || role === Role.Migrating
+    const holds = table.holds(slot)
     if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
     const ms = holds ? ownMs : this.#streams.of(slot)?.position.ms
     return ms === undefined ? (this.#syncedMs[slot] as number) : Math.max(ms, earliestMs)

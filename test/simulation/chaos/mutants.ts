@@ -174,7 +174,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence:
       'entries that only a deposed primary or the replica of a dead one has count as removed by the new owner, and are lost',
     rewrites: [
-      { file: 'replication/sync/copy-merge.ts', find: 'isMirror: !table.needsMerge(slot)', replace: 'isMirror: true' },
+      { file: 'replication/sync/copy-merge.ts', find: '? SnapshotKind.Merge', replace: '? SnapshotKind.Mirror' },
     ],
     seed: 10,
   },
