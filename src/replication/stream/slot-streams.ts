@@ -15,18 +15,25 @@ export class SlotStreams {
   readonly refused = new SlotSet()
   /** In-sync copies with entries that their primary has removed. `CopyMerge` takes them. */
   readonly withRemovedEntries = new SlotSet()
-  readonly #context: Pick<Context, 'table'>
+  readonly #context: Pick<Context, 'store' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
   /** By slot: the term under which the stream covers it. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  /** By slot: the entries with these ms or more have come from the stream. */
+  readonly #streamedFromMs = new Float64Array(SLOT_COUNT)
   /** By slot: when it became in sync through a transfer whose new owner has not streamed yet. */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
-  constructor(context: Pick<Context, 'table'>) {
+  constructor(context: Pick<Context, 'store' | 'table'>) {
     this.#context = context
   }
 
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
+    const { store } = this.#context
+    if (this.last(slot) !== stream) {
+      const storedMs = store.slotEntries(slot) === 0 ? 0 : store.highestStamp.ms + 1
+      this.#streamedFromMs[slot] = Math.max(stream.position.ms, storedMs)
+    }
     this.#streams[slot] = stream
     this.#terms[slot] = term
   }
@@ -65,6 +72,17 @@ export class SlotStreams {
   /** The copy has every entry below this stamp that its last stream has covered. */
   position(slot: number): Stamp {
     return this.last(slot)?.position ?? ZERO_STAMP
+  }
+
+  /**
+   * The copy has seen every deletion until `untilMs` of its entries with these ms or more, even if
+   * it is not in sync. Infinite if that is not known of any entry.
+   */
+  currentFromMs(slot: number, untilMs: number): number {
+    const isCurrent = (this.of(slot)?.position.ms ?? 0) > untilMs && !this.refused.has(slot)
+    return isCurrent && !this.#context.table.needsMerge(slot)
+      ? (this.#streamedFromMs[slot] as number)
+      : Number.POSITIVE_INFINITY
   }
 
   /** A transfer has put these copies in sync. Their new owner has some time to begin its stream. */

@@ -4,7 +4,8 @@
  * The watermark of a slot is the highest version of its purged tombstones. An entry above it cannot
  * have been deleted by one of them. An entry at or below it can, unless its copy has been in sync
  * since. A copy that was last in sync below the watermark therefore discards these entries before
- * it follows a primary, sends entries, or takes over. It keeps its tombstones.
+ * it follows a primary, sends entries, or takes over. It keeps its tombstones, and the entries that
+ * its present stream has brought: a temporary replica has confirmed them.
  *
  * While another member may have entries to merge, an entry that a copy evicts counts as a
  * purged tombstone. If its primary has to give up the slot instead, see `evicted-keys.ts`.
@@ -48,7 +49,7 @@ export class PurgeWatermarks {
   staleEntriesDiscardedTotal = 0
   readonly #context: Context
   readonly #replicas: Pick<Replicas, 'all' | 'inSyncForMs'>
-  readonly #streams: Pick<SlotStreams, 'of'>
+  readonly #streams: Pick<SlotStreams, 'of' | 'currentFromMs'>
   readonly #routingTables: RoutingTables
   /** By slot: this copy has seen every tombstone with fewer ms. 0 if it was never in sync. */
   readonly #syncedMs = new Float64Array(SLOT_COUNT)
@@ -68,7 +69,7 @@ export class PurgeWatermarks {
   constructor(
     context: Context,
     replicas: Pick<Replicas, 'all' | 'inSyncForMs'>,
-    streams: Pick<SlotStreams, 'of'>,
+    streams: Pick<SlotStreams, 'of' | 'currentFromMs'>,
     routingTables: RoutingTables,
   ) {
     this.#context = context
@@ -101,9 +102,10 @@ export class PurgeWatermarks {
     const stale: Entry[] = []
     const dividedMs = this.#dividedMs[slot] as number
     const wasDivided = watermark.ms >= dividedMs
+    const currentMs = this.#streams.currentFromMs(slot, watermark.ms)
     if (table.hasCopy(slot) || store.slotEntries(slot) > 0) {
       store.scanSlot(slot, null, (entry) => {
-        if (watermarks.mayBeDeleted(entry, slot, wasDivided)) stale.push(entry.copy(false))
+        if (entry.ms < currentMs && watermarks.mayBeDeleted(entry, slot, wasDivided)) stale.push(entry.copy(false))
         return true
       })
     }

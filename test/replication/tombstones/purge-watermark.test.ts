@@ -9,7 +9,9 @@ import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
 import { WatermarkTable } from '../../../src/replication/core/watermark-table.ts'
+import type { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import type { ReplicationSender } from '../../../src/replication/stream/sender.ts'
+import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { PurgeWatermarks } from '../../../src/replication/tombstones/purge-watermark.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
@@ -26,6 +28,7 @@ class Scene {
   readonly store = newStore()
   readonly table = newTable()
   readonly known = new WatermarkTable()
+  readonly streams = new SlotStreams(this)
   readonly watermarks: PurgeWatermarks
   /** The replica, and the time of its last acknowledgement. */
   readonly other = {
@@ -59,7 +62,7 @@ class Scene {
     this.watermarks = new PurgeWatermarks(
       context,
       { all: () => [this.other as unknown as ReplicationSender].values(), inSyncForMs: () => 0 },
-      { of: () => null },
+      this.streams,
       { fetch: (of, response) => this.asked.push({ peer: of, response }) },
     )
   }
@@ -218,6 +221,22 @@ test('a guess counts as deleted by a tombstone from a slower clock, and a known 
   assert.is(known.mayBeDeleted(written, SLOT, true), false)
   written.createdMs = -written.ms
   assert.is(known.mayBeDeleted(written, SLOT, true), true)
+})
+
+test('a copy that is not in sync keeps what its stream has brought, if the stream has passed the watermark', () => {
+  const discarded = (positionMs: number): number => {
+    const scene = new Scene()
+    const stream = { peer: peer('other'), position: { ms: 50, counter: 0 } }
+    scene.store.apply(entry(KEY, 'from before the stream', 100), 0)
+    scene.table.adopt(SLOT, term('other', 2))
+    scene.streams.cover(SLOT, stream as ReplicationReceiver, term('other', 2))
+    scene.store.apply(entry(`{${KEY}}streamed`, 'v', 200), 0)
+    scene.known.raise(SLOT, { ms: 300, counter: 0 })
+    stream.position.ms = positionMs
+    return scene.watermarks.discardBelowWatermark(SLOT)
+  }
+  assert.is(discarded(301), 1)
+  assert.is(discarded(300), 2)
 })
 
 test.run()
