@@ -237,8 +237,9 @@ export class LocalReplicas implements ReceiverEvents {
     receiver.streamedSlots.removeAll(slots)
     table.batch(() => {
       for (const slot of slots) {
-        // All replicas are in sync, so any later owner has these entries too.
-        if (!table.needsMerge(slot)) table.markMerged(slot, 'any')
+        // All replicas are in sync, so any later owner has these entries too. A rival of the owner
+        // knows nothing about them.
+        if (sameProcess(table.term(slot), receiver.peer) && !table.needsMerge(slot)) table.markMerged(slot, 'any')
         if (this.#streams.last(slot) === receiver) this.#uncover(slot)
       }
     })

@@ -126,6 +126,14 @@ test('a primary needs a merge after a rival has replaced its minority term by a 
   assert.ok(scene.table.needsMerge(SLOT))
 })
 
+test('a primary needs a merge even if the rival that deposes it has just ended its replication', () => {
+  const scene = new Scene()
+  scene.table.take(SLOT, term('me', 200, false))
+  scene.of('rival').write((frames) => frames.unfollow(SlotSet.of([SLOT])))
+  scene.pass(10).table.adopt(SLOT, term('rival', 100))
+  assert.ok(scene.table.needsMerge(SLOT))
+})
+
 test('a mirrored entry that the primary lacks was removed there: it is not stored again', () => {
   const scene = new Scene()
   scene.table.take(SLOT, term('me', 100))
