@@ -339,6 +339,7 @@ export class Node {
 
   /** Tells the other members that this one leaves, then closes. */
   stop(timeoutMs: number, done: () => void): void {
+    this.#replication.onLeft()
     this.#membership.leave(timeoutMs, () => {
       this.close()
       done()

@@ -503,6 +503,11 @@ export class Replication {
     this.#replicas.markDirty()
   }
 
+  /** See `Fence.onLeft`. */
+  onLeft(): void {
+    this.#fence.onLeft()
+  }
+
   /** Whether everything that can be transferred has been transferred. */
   isDrained(): boolean {
     const isMerged = !this.#copyMerge.isPending && !this.#evictedKeys.isAnyPending

@@ -122,4 +122,16 @@ test('a candidate that was suspended does not take slots that have failed over t
   run.close()
 })
 
+test('a member that has announced its leave serves no slot, because the others take them over', () => {
+  const run = cluster({ nodes: 3, seed: 1 })
+  run.startAll()
+  run.untilAgreed()
+  const { node } = [...run.instances.values()][0] as Instance
+  const served = (): number => KEYS.filter((key) => node.internals.replication.executes(slotOf(Buffer.from(key)))).length
+  assert.ok(served() > 0)
+  node.stop(500, () => {})
+  assert.is(served(), 0)
+  run.close()
+})
+
 test.run()

@@ -23,6 +23,7 @@ export class Fence {
   #untilMs = 0
   #silent = false
   #silentSinceMs = 0
+  #hasLeft = false
 
   constructor(context: Context, replicas: Pick<Replicas, 'heardMs'>, failover: Pick<Failover, 'query' | 'cancelAll'>) {
     this.#context = context
@@ -36,7 +37,13 @@ export class Fence {
    * tick.
    */
   get isFenced(): boolean {
-    return this.wasPaused || this.#context.clock.turn() < this.#untilMs
+    const { clock, table } = this.#context
+    return this.wasPaused || clock.turn() < this.#untilMs || (this.#hasLeft && table.activeSlots.size > 0)
+  }
+
+  /** This member tells the others that it has left. They take over all slots without asking it. */
+  onLeft(): void {
+    this.#hasLeft = true
   }
 
   /** Whether the process was just paused, so that the requests read now have an unknown age. */
