@@ -229,6 +229,8 @@ export interface Cache {
    * because only they know which reads prepare a write.
    */
   readonly maxStaleMs: number
+  /** The `Operation.ack` for writes of clients that name none. Protocol servers apply it. */
+  readonly ack: AckMode
 
   /** The members and the slots that they serve. */
   readonly topology: Topology

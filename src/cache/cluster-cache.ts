@@ -43,11 +43,14 @@ export interface ClusterCacheOptions extends Context {
   readonly clusterInfo: ClusterInfo
   /** See `Cache.maxStaleMs`. Default: 0. */
   readonly maxStaleMs?: number
+  /** See `Cache.ack`. Default: `AckMode.Local`. */
+  readonly ack?: AckMode
 }
 
 export class ClusterCache {
   readonly context: Context
   readonly maxStaleMs: number
+  readonly ack: AckMode
   readonly check: OperationCheck
   readonly topology: Topology
   readonly orderedScan: OrderedScan
@@ -67,11 +70,12 @@ export class ClusterCache {
   readonly #crossSlot: CrossSlotTransactions
   readonly #batches: BatchSender
 
-  constructor({ clusterInfo, maxStaleMs = 0, ...context }: ClusterCacheOptions) {
+  constructor({ clusterInfo, maxStaleMs = 0, ack = AckMode.Local, ...context }: ClusterCacheOptions) {
     const { hybrid, store, ownership, name, forwardTimeoutMs, limits } = context
     const fanOut = new FanOut(context)
     this.context = context
     this.maxStaleMs = maxStaleMs
+    this.ack = ack
     this.topology = new ClusterTopology(context, clusterInfo)
     this.#ownership = ownership
     this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes, (key) =>

@@ -53,6 +53,7 @@ function restoreKey(entry: Entry): Entry {
 export class Database implements Cache {
   readonly limits: Limits
   readonly maxStaleMs: number
+  readonly ack: AckMode
   readonly topology: Topology
   readonly cluster: Cluster
   readonly #cache: ClusterCache
@@ -75,6 +76,7 @@ export class Database implements Cache {
     const { limits, clock, hybrid, store } = cache.context
     this.limits = limits
     this.maxStaleMs = cache.maxStaleMs
+    this.ack = cache.ack
     this.topology = cache.topology
     this.cluster = cache.commands
     this.#cache = cache

@@ -184,6 +184,13 @@ export const AckMode = codes('AckMode', {
 })
 export type AckMode = CodeOf<typeof AckMode>
 
+/** By the word of clients and of the option `ack`. */
+export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>([
+  ['local', AckMode.Local],
+  ['replica', AckMode.Replica],
+  ['all', AckMode.All],
+])
+
 /** `Operation.batch`: this member has executed the operation and waits for its acknowledgement. */
 export const EXECUTED = -1
 

@@ -91,7 +91,7 @@ export interface AckOptions {
 export function ackOption(): Option {
   return new Option(
     '--ack <when>',
-    'wait until the primary, one replica, or all replicas have stored the write (default: local)',
+    'wait until the primary, one replica, or all replicas have stored the write (default: as the server)',
   ).choices(['local', 'replica', 'all'])
 }
 

@@ -105,7 +105,7 @@ export class Connection {
     const demands: string[][] = []
     if (auth !== null)
       demands.push(auth.username === undefined ? ['AUTH', auth.password] : ['AUTH', auth.username, auth.password])
-    if (ack !== 'local') demands.push(['CLIENT', 'ACK', ack])
+    if (ack !== null) demands.push(['CLIENT', 'ACK', ack])
     if (acceptsReplicas && maxStaleMs !== null) demands.push(['CLIENT', 'MAXSTALE', String(maxStaleMs)])
     if (database > 0) demands.push(['SELECT', String(database)])
     const commands = [...demands, ['INFO', 'server'], ['CONFIG', 'GET', 'proto-max-bulk-len'], NOTIFY_STOP]

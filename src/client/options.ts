@@ -66,7 +66,7 @@ export interface ClientOptions {
   readonly tls?: TlsOptions
   /**
    * Applies to all writes of this client. Use a second client for writes with another setting.
-   * Default `local`.
+   * Default: the option `ack` of the server.
    */
   readonly ack?: Acknowledgement
   /**
@@ -103,7 +103,11 @@ export interface ClientOptions {
 }
 
 export interface Settings
-  extends Readonly<Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall' | 'maxStaleMs' | 'zone'>>> {
+  extends Readonly<
+    Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall' | 'ack' | 'maxStaleMs' | 'zone'>>
+  > {
+  /** `null`: as the members say. */
+  readonly ack: Acknowledgement | null
   /** `null`: as the members say. */
   readonly maxStaleMs: number | null
   readonly zone: string | null
@@ -130,7 +134,7 @@ export function readOptions(options: ClientOptions): Settings {
     maxPending = 10_000,
     auth = null,
     tls = null,
-    ack = 'local',
+    ack = null,
     maxStaleMs = null,
     zone = '',
     near = [],
@@ -154,7 +158,7 @@ export function readOptions(options: ClientOptions): Settings {
   const withScheme = addresses.filter((address) => address.startsWith(TLS_SCHEME)).length
   if (withScheme > 0 && withScheme < addresses.length)
     throw new RangeError(`either all addresses begin with ${TLS_SCHEME}, or none`)
-  if (!ACKNOWLEDGEMENTS.includes(ack))
+  if (ack !== null && !ACKNOWLEDGEMENTS.includes(ack))
     throw new RangeError(`ack is ${String(ack)}, but must be one of ${ACKNOWLEDGEMENTS.join(', ')}`)
   if (onCall !== null && typeof onCall !== 'function') throw new TypeError('onCall must be a function')
   if (

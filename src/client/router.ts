@@ -193,7 +193,7 @@ export class Router implements ConnectionOwner {
   #laneOf({ key, redirected, effect }: Request): Lane {
     const member = key === undefined || redirected ? undefined : this.#map?.ownerOf(key)
     if (member === undefined) return this.#shared
-    const waitsForReplicas = effect !== 'read' && this.#settings.ack !== 'local'
+    const waitsForReplicas = effect !== 'read' && (this.#settings.ack ?? 'local') !== 'local'
     const id = waitsForReplicas ? `${member.runId} acknowledged` : member.runId
     const lane = this.#lanes.get(id) ?? this.#openLane(member)
     this.#lanes.set(id, lane)

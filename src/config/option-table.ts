@@ -84,6 +84,7 @@ export interface Options {
   readonly idleTimeoutMs: number
   readonly forwardTimeoutMs: number
   readonly maxStaleMs: number
+  readonly ack: 'local' | 'replica' | 'all'
   readonly notifyKeyspaceEvents: string
   readonly drainMs: number
   readonly stopTimeoutMs: number
@@ -468,6 +469,13 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'reads its own writes, and a request can set another limit. With 0, the primary answers every read.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
     lower: 'fresher data; below about 100 ms, most reads are forwarded to the primary',
+  },
+  ack: {
+    type: { kind: 'choice', values: ['local', 'replica', 'all'] },
+    fallback: 'local',
+    doc:
+      'When a write is acknowledged, in all protocols: when the primary, one replica or all replicas have stored it. With `replica`, it survives ' +
+      'the crash of one member, and fails if no other member runs. A request can ask for another setting.',
   },
   notifyKeyspaceEvents: {
     type: { kind: 'text', pattern: /^[KEAg$lshzxetdn]*$/, rule: 'some of the letters KEAg$lshzxen' },

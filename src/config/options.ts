@@ -199,6 +199,8 @@ function refuseContradictions(options: Options, machine: Machine): void {
 
 function refuseDiscovery(options: Options, machine: Machine): void {
   const { discovery, dnsName, seeds, host, advertiseHost } = options
+  if (options.ack !== 'local' && options.replicas === 0)
+    throw new ConfigError(`ack is "${options.ack}", but replicas is 0: every write would fail`)
   if (discovery === 'static' && seeds.length === 0)
     throw new ConfigError('discovery is "static", but seeds is empty: give at least one seed')
   if (discovery !== 'static' && seeds.length > 0) {

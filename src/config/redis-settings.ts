@@ -43,7 +43,7 @@ export const REDIS_SETTINGS: readonly RedisSetting[] = [
     'list the other members in `--seeds`, and set the number of copies with `--replicas`',
   ),
   row('cluster-announce-* replica-announce-*', 'use `--advertise-host`'),
-  row('min-replicas-* min-slaves-*', 'use `--partition`, and `WAIT` or `CLIENT ACK` in clients'),
+  row('min-replicas-* min-slaves-*', 'use `--ack` and `--partition`'),
   row('loglevel', 'use `--log-level`'),
   row('slowlog-log-slower-than', 'use `--slow-request-ms`, in milliseconds'),
   row('slowlog-max-len latency-monitor-threshold tracking-table-max-keys', 'set it with `CONFIG SET` after the start'),

@@ -15,6 +15,7 @@ import {
   Database,
   type Limits,
 } from '../cache/index.ts'
+import { AckMode } from '../cache/operation.ts'
 import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -70,6 +71,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly forwardTimeoutMs: number
   /** How old the data of a read may be if its client names no limit. Default: 0, the primary. */
   readonly maxStaleMs?: number
+  /** When a write is acknowledged if its client does not say it. Default: `AckMode.Local`. */
+  readonly ack?: AckMode | undefined
   /**
    * Minimum age of tombstones before they are purged. Default: 15 minutes. A member that was away
    * for less cannot bring back deleted entries.
@@ -263,6 +266,7 @@ export class Node {
       limits: options.limits,
       forwardTimeoutMs: options.forwardTimeoutMs,
       maxStaleMs: options.maxStaleMs ?? 0,
+      ack: options.ack ?? AckMode.Local,
     })
     this.cache = new Database(this.#cache)
   }

@@ -6,6 +6,7 @@
  * still served while the slots are transferred. Then the listeners close, and the other members are
  * told that this one has left.
  */
+import { ACK_MODES } from '../cache/operation.ts'
 import type { Options, OtlpProtocol } from '../config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
 import { formatAddress } from '../lib/address.ts'
@@ -124,6 +125,7 @@ export class Server {
         limits: { maxKeyBytes: options.maxKeyBytes, maxValueBytes: options.maxValueBytes },
         forwardTimeoutMs: options.forwardTimeoutMs,
         maxStaleMs: options.maxStaleMs,
+        ack: ACK_MODES.get(options.ack),
         partition: options.partition,
         startWaitMs: options.startWaitMs,
         usesKubernetes: options.discovery === 'kubernetes',

@@ -27,7 +27,7 @@ test('missing options have defaults', () => {
   assert.is(settings.maxPending, 7)
   assert.is(settings.requestTimeoutMs, 5000)
   assert.is(settings.addresses[0]?.text, '127.0.0.1:6379')
-  assert.is(settings.ack, 'local')
+  assert.is(settings.ack, null)
 })
 
 test('TLS is on with the scheme or the option', () => {

@@ -83,6 +83,7 @@ test('all options have defaults', () => {
     idleTimeoutMs: 0,
     forwardTimeoutMs: 5000,
     maxStaleMs: 0,
+    ack: 'local',
     notifyKeyspaceEvents: '',
     drainMs: 0,
     stopTimeoutMs: 35_000,

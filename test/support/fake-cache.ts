@@ -48,6 +48,7 @@ const WIPED = 0x58
 
 export class FakeCache implements Cache {
   maxStaleMs = 0
+  ack: AckMode = AckMode.Local
   readonly limits: Limits
   readonly topology = new FakeTopology()
   readonly cluster: Cluster = {

@@ -119,7 +119,7 @@ export class CacheService {
   #set(request: SetRequest, done: Done<SetResponse>, caller: Caller): void {
     const { key, value } = request
     const operation = new Operation().reset(Op.Set).setKey(key).setValue(value).setTags(tagList(request.tags))
-    operation.ack = readAck(request.ack)
+    operation.ack = readAck(request.ack, caller.cache.ack)
     operation.requester = caller
     readCondition(operation, request)
     if (request.ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(request.ttl_ms))
@@ -138,7 +138,7 @@ export class CacheService {
 
   async #delete({ key, if_version, ack }: DeleteRequest, caller: Caller): Promise<DeleteResponse> {
     const operation = new Operation().reset(Op.Delete).setKey(key)
-    operation.ack = readAck(ack)
+    operation.ack = readAck(ack, caller.cache.ack)
     operation.requester = caller
     if (if_version !== null) requireVersion(operation, 'if_version', if_version)
     const { written, existed } = await run(caller.cache, operation)
@@ -149,7 +149,7 @@ export class CacheService {
   async #increment({ key, by = '1', ttl_ms, ack }: IncrementRequest, caller: Caller): Promise<IncrementResponse> {
     const operation = new Operation().reset(Op.Increment).setKey(key).setValue(Buffer.from(by))
     if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms)).flags = Flag.KeepOldExpiry
-    operation.ack = readAck(ack)
+    operation.ack = readAck(ack, caller.cache.ack)
     operation.requester = caller
     const { entry } = await run(caller.cache, operation)
     if (entry === null) throw new Error('an increment has returned no value')
@@ -159,7 +159,7 @@ export class CacheService {
   async #expire({ key, ttl_ms, ack }: ExpireRequest, caller: Caller): Promise<object> {
     const operation = new Operation().reset(Op.Expire).setKey(key)
     if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms))
-    operation.ack = readAck(ack)
+    operation.ack = readAck(ack, caller.cache.ack)
     operation.requester = caller
     const { existed } = await run(caller.cache, operation)
     if (!existed) throw KEY_NOT_FOUND
@@ -210,7 +210,7 @@ export class CacheService {
 
   #setMany({ pairs, ttl_ms, ack: sentAck }: SetManyRequest, done: Done<object>, caller: Caller): void {
     const ttlMs = ttl_ms === undefined ? null : readTtlMs(ttl_ms)
-    const ack = readAck(sentAck)
+    const ack = readAck(sentAck, caller.cache.ack)
     const requests = checkCount(pairs).map(({ key, value, kind, tags }) => ({
       key,
       value,
@@ -229,7 +229,9 @@ export class CacheService {
 
   async #deleteMany({ keys, ack }: DeleteManyRequest, caller: Caller): Promise<DeleteManyResponse> {
     const { clock } = this.#searchOptions
-    return { deleted: await deleteInParallel(caller.cache, clock, checkCount(keys), readAck(ack), caller) }
+    return {
+      deleted: await deleteInParallel(caller.cache, clock, checkCount(keys), readAck(ack, caller.cache.ack), caller),
+    }
   }
 
   #watch(call: WatchCall, { user, barrier }: UserCache): void {

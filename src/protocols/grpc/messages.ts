@@ -183,15 +183,14 @@ export function readKind(kind: KindMessage, value: Buffer): ValueKind {
 }
 
 const ACKS = new Map<AckMessage, AckMode>([
-  ['ACK_UNSPECIFIED', AckMode.Local],
   ['ACK_LOCAL', AckMode.Local],
   ['ACK_REPLICA', AckMode.Replica],
   ['ACK_ALL', AckMode.All],
 ])
 
 /** An unknown mode may have stronger guarantees, so it is rejected. */
-export function readAck(ack: AckMessage): AckMode {
-  const mode = ACKS.get(ack)
+export function readAck(ack: AckMessage, fallback: AckMode): AckMode {
+  const mode = ack === 'ACK_UNSPECIFIED' ? fallback : ACKS.get(ack)
   if (mode === undefined)
     throw new CacheError('BODY_INVALID', 'ack is not one of AckMode.Local, AckMode.Replica and AckMode.All')
   return mode

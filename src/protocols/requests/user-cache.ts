@@ -72,6 +72,10 @@ export class UserCache {
   }
 
   /** How old the data of a read may be if the client names no limit. */
+  get ack(): Cache['ack'] {
+    return this.#cache.ack
+  }
+
   get maxStaleMs(): number {
     return this.#cache.maxStaleMs
   }

@@ -383,6 +383,7 @@ export class TextSession implements MemoryClient, Requester {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
     const operation = this.#operation.reset(code).setKey(bytes, keyStart, keyEnd)
     if (code === Op.Set) operation.setValue(bytes, valueStart, valueEnd)
+    if (code !== Op.Get) operation.ack = this.#cache.ack
     operation.maxStaleMs = code === Op.Get && !this.#command.asksPrimary ? this.#cache.maxStaleMs : 0
     operation.requester = this
     operation.timing = this.#timing.start(this.#sinceMs)

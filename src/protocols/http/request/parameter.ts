@@ -6,7 +6,7 @@
  * `?TTL=5`, a value would never expire.
  */
 
-import { AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
+import { ACK_MODES, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
 import type { Bytes } from '../../../lib/bytes.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../model/tags.ts'
@@ -70,22 +70,16 @@ export const BY: Parameter<string> = {
   },
 }
 
-const ACKS = new Map<string, AckMode>([
-  ['local', AckMode.Local],
-  ['replica', AckMode.Replica],
-  ['all', AckMode.All],
-])
-
 /** When a write is acknowledged. */
 export const ACK: Parameter<AckMode> = {
   name: 'ack',
   in: 'query',
   description:
-    'When the write is acknowledged: when the primary (`local`), one replica (`replica`) or all replicas (`all`) have stored it.',
-  schema: { type: 'string', enum: [...ACKS.keys()], default: 'local' },
+    'When the write is acknowledged: when the primary (`local`), one replica (`replica`) or all replicas (`all`) have stored it. Default: the option `ack` of the server.',
+  schema: { type: 'string', enum: [...ACK_MODES.keys()] },
   error: 'QUERY_INVALID',
   parse: (text) => {
-    const ack = ACKS.get(text)
+    const ack = ACK_MODES.get(text)
     if (ack === undefined) throw new CacheError('QUERY_INVALID', 'ack must be local, replica or all')
     return ack
   },

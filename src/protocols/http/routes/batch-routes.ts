@@ -4,7 +4,7 @@
  *
  * Each key is read or deleted by itself, so other clients can write in between.
  */
-import { AckMode, type OnOutcome, Op, Operation } from '../../../cache/operation.ts'
+import { type OnOutcome, Op, Operation } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../requests/json-scanner.ts'
@@ -112,7 +112,7 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
 }
 
 async function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): Promise<void> {
-  const ack = exchange.parameter(ACK) ?? AckMode.Local
+  const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const keys = readKeys(body, maxKeyBytes)
   const deleted = await deleteInParallel(exchange.cache, exchange.context.clock, keys, ack, exchange)
   exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)

@@ -4,7 +4,7 @@
  */
 
 import type { Limits } from '../../../cache/cache.ts'
-import { AckMode, ExpiryMode, Op, Operation, type Outcome } from '../../../cache/operation.ts'
+import { ExpiryMode, Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import { Entry, ValueKind } from '../../../model/entry.ts'
@@ -195,7 +195,7 @@ function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, 
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   exchange.cache.execute(operation, (error, _) => {
     if (error !== null) exchange.fail(error)
@@ -216,7 +216,7 @@ function read(exchange: Exchange, format: (key: Buffer, entry: Entry) => Buffer)
 
 function remove(exchange: Exchange): Promise<Outcome> {
   const operation = exchange.operation(Op.Delete)
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   return run(exchange.cache, operation)
 }

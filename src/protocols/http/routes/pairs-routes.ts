@@ -4,7 +4,7 @@
  */
 
 import type { SetManyResult } from '../../../cache/cache.ts'
-import { AckMode, ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
+import { ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
@@ -195,7 +195,7 @@ function get(exchange: Exchange): void {
 
 function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ttlMs = exchange.parameter(TTL)
-  const ack = exchange.parameter(ACK) ?? AckMode.Local
+  const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
   readAndSet(exchange, new PairReader(body, ttlMs, cache.limits, ack, exchange), tags)
@@ -223,7 +223,7 @@ async function increment(exchange: Exchange): Promise<void> {
   const operation = exchange.operation(Op.Increment).setValue(by)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs).flags = Flag.KeepOldExpiry
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   const { entry } = await run(exchange.cache, operation)
   if (entry === null) throw new Error('an increment has returned no value')

@@ -7,7 +7,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
-import { AckMode, Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { promised } from '../../../cache/promises.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
@@ -226,7 +226,7 @@ async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Pro
     else if (kept === 'tags' && operation.tagsLength === 0) operation.flags |= Flag.KeepTags
     else throw new CacheError('QUERY_INVALID', `a request cannot both keep and set the ${kept}`)
   }
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   const preconditions = preconditionsOf(exchange)
   const token = exchange.parameter(LEASE_TOKEN)
@@ -243,7 +243,7 @@ async function expire(exchange: Exchange): Promise<void> {
   if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
   const ttlMs = exchange.parameter(NEW_TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   const tag = await writeIf(exchange.cache, operation, preconditionsOf(exchange))
   exchange.header('etag', tag ?? '').sendNothing(204)
@@ -252,7 +252,7 @@ async function expire(exchange: Exchange): Promise<void> {
 async function remove(exchange: Exchange): Promise<void> {
   const token = exchange.parameter(LEASE_TOKEN)
   const operation = token === null ? exchange.operation(Op.Delete) : releaseOf(exchange.key(), token)
-  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
+  operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange
   await writeIf(exchange.cache, operation, preconditionsOf(exchange))
   exchange.sendNothing(204)

@@ -7,7 +7,7 @@
 
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { AckMode, type Requester } from '../../../cache/operation.ts'
+import type { AckMode, Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../model/timing.ts'
 import type { RunTime } from '../../../scripting/index.ts'
@@ -219,7 +219,7 @@ export class Session implements Requester {
   /** Reads do not count as accesses for eviction (CLIENT NO-TOUCH). */
   noTouch = false
   /** When writes are acknowledged (CLIENT ACK). */
-  ack: AckMode = AckMode.Local
+  ack: AckMode
   /**
    * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
    * READONLY, READWRITE and CLIENT MAXSTALE.
@@ -284,6 +284,7 @@ export class Session implements Requester {
     this.user = options.server.access.anonymous(options.local)
     this.control = options.control
     this.cache = options.cache.select(0)
+    this.ack = options.cache.ack
     this.maxStaleMs = options.cache.maxStaleMs
     this.createdAtMs = options.server.clock.now()
     this.lastActiveMs = this.createdAtMs

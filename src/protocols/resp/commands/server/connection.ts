@@ -2,7 +2,6 @@
  * Commands about the connection itself: PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT.
  */
 import { DEFAULT_USER } from '../../../../access/index.ts'
-import { AckMode } from '../../../../cache/operation.ts'
 import { DATABASES } from '../../../../model/stored-key.ts'
 import type { Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -168,7 +167,7 @@ function reset({ session, reply }: Call): void {
   session.noTouch = false
   session.maxStaleMs = session.cache.maxStaleMs
   session.asking = false
-  session.ack = AckMode.Local
+  session.ack = session.cache.ack
   session.replyMode = 'on'
   session.select(0)
   session.logOut()
