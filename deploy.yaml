@@ -1,7 +1,10 @@
+# This cache is open: it has no password, and its Ingress accepts all host names. Everybody who
+# reaches the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+#
 # Generated from charts/jackdaw by `npm run render`. Change the chart, not this file.
 # To choose a namespace: `kubectl apply -n NAMESPACE -f deploy.yaml`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# `helm template jackdaw charts/jackdaw --skip-tests --kube-version 1.29.0`.
+# `helm template jackdaw charts/jackdaw --set ingress.enabled=true --skip-tests --kube-version 1.29.0`.
 ---
 # Source: jackdaw/templates/pdb.yaml
 apiVersion: policy/v1
@@ -9,10 +12,10 @@ kind: PodDisruptionBudget
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 spec:
   maxUnavailable: 1
@@ -29,10 +32,10 @@ kind: ServiceAccount
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 # The StatefulSet mounts the token itself. Other pods with this account do not get one by default.
 automountServiceAccountToken: false
@@ -44,10 +47,10 @@ kind: Role
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 rules:
   - apiGroups: [""]
@@ -63,10 +66,10 @@ kind: RoleBinding
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -85,10 +88,10 @@ kind: Service
 metadata:
   name: jackdaw-grpc
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
   annotations:
     traefik.ingress.kubernetes.io/service.serversscheme: h2c
@@ -111,10 +114,10 @@ kind: Service
 metadata:
   name: jackdaw-headless
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
     app.kubernetes.io/component: members
 spec:
@@ -145,10 +148,10 @@ kind: Service
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 spec:
   type: ClusterIP
@@ -175,10 +178,10 @@ kind: StatefulSet
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 spec:
   replicas: 3
@@ -358,10 +361,10 @@ kind: Ingress
 metadata:
   name: jackdaw
   labels:
-    app.kubernetes.io/name: jackdaw
     app.kubernetes.io/instance: jackdaw
-    app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw
+    app.kubernetes.io/version: 0.1.0
     helm.sh/chart: jackdaw-0.1.0
 spec:
   rules:

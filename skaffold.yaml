@@ -43,12 +43,12 @@ profiles:
     patches:
       - op: add
         path: /deploy/helm/releases/0/valuesFiles
-        value: [charts/jackdaw/ci/minimal-values.yaml]
+        value: [charts/jackdaw/ci/development-values.yaml]
   - name: ha
     patches:
       - op: add
         path: /deploy/helm/releases/0/setValues/replicaCount
         value: 5
       - op: add
-        path: /deploy/helm/releases/0/setValues/replicas
-        value: 2
+        path: /deploy/helm/releases/0/setValues/copies
+        value: 3

@@ -1,5 +1,5 @@
 /**
- * `npm run render`: writes deploy.yaml, the output of `helm template jackdaw charts/jackdaw`.
+ * `npm run render`: writes deploy.yaml, the output of `helm template` with an Ingress.
  *
  * `--check` writes nothing. It fails if deploy.yaml is outdated, if `helm lint` or `helm template`
  * fails for the chart or for one of the values files in charts/jackdaw/ci, or if a unit test of the
@@ -13,10 +13,13 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const target = `${root}/deploy.yaml`
 
-const HEADER = `# Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.
+const HEADER = `# This cache is open: it has no password, and its Ingress accepts all host names. Everybody who
+# reaches the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+#
+# Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.
 # To choose a namespace: \`kubectl apply -n NAMESPACE -f deploy.yaml\`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# \`helm template jackdaw charts/jackdaw --skip-tests --kube-version 1.29.0\`.
+# \`helm template jackdaw charts/jackdaw --set ingress.enabled=true --skip-tests --kube-version 1.29.0\`.
 `
 /** The version of Kubernetes for deploy.yaml. Older versions render fewer features. */
 const KUBERNETES_VERSION = '1.36.0'
@@ -30,7 +33,15 @@ function render(): string | null {
   // `kubectl apply` would start the pods of `helm test`.
   const helm = spawnSync(
     'helm',
-    ['template', 'jackdaw', 'charts/jackdaw', '--skip-tests', '--kube-version', KUBERNETES_VERSION],
+    [
+      'template',
+      'jackdaw',
+      'charts/jackdaw',
+      '--set=ingress.enabled=true',
+      '--skip-tests',
+      '--kube-version',
+      KUBERNETES_VERSION,
+    ],
     {
       cwd: root,
       encoding: 'utf8',

@@ -16,4 +16,4 @@ annotations:
       image: jackdaw:dev
   artifacthub.io/changes: |
     - kind: added
-      description: The first version, with three pods, two copies of every entry, and an Ingress by default
+      description: The first version, with three pods and two copies of every entry by default

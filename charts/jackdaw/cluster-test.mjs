@@ -16,7 +16,7 @@ import { lookup } from 'node:dns/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 
-const { MEMBERS = '', CLI = '', WITHIN_MS = '60000', HTTP_SCHEME = 'http', RESP_SCHEME = '', CLIENT_CERTIFICATES = 'none', LOGIN = '' } = process.env
+const { MEMBERS = '', CLI = '', WITHIN_MS = '60000', HTTP_SCHEME = 'http', RESP_SCHEME = '', CLIENT_CERTIFICATES = 'none', LOGIN = '', JACKDAW_PASSWORD = '' } = process.env
 const run = promisify(execFile)
 
 try {
@@ -65,7 +65,8 @@ async function checkValue(hosts) {
 }
 
 async function text(url, init) {
-  const response = await fetch(url, { ...init, signal: AbortSignal.timeout(10_000) }).catch((error) => {
+  const headers = JACKDAW_PASSWORD === '' ? {} : { authorization: `Basic ${Buffer.from(`default:${JACKDAW_PASSWORD}`).toString('base64')}` }
+  const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(10_000) }).catch((error) => {
     throw new Error(`${url}: ${error.cause?.message ?? error.message}`)
   })
   const body = await response.text()

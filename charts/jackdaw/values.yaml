@@ -3,17 +3,27 @@
 # A comment that begins with `# --` describes the key below it. `npm run tables` copies these
 # comments to the table in README.md.
 
-# -- Name of all objects of this release. Empty: the name of the release, followed by `-jackdaw` if
-# it does not contain `jackdaw`.
+# -- For `condition: jackdaw.enabled` in the `Chart.yaml` of a parent chart.
+enabled: true
+
+# -- Name of the application in labels and in the names of objects. Empty: `jackdaw`, or the alias in
+# a parent chart. It cannot be changed later.
+nameOverride: ""
+
+# -- Name of all objects of this release. Empty: the name of the release, followed by that of the
+# application if it does not contain it.
 fullnameOverride: ""
+
+# -- Labels of all objects and pods.
+commonLabels: {}
 
 # -- Number of pods. With a single pod, each update interrupts the service and empties the cache.
 replicaCount: 3
 
-# -- Number of replicas of each entry, in addition to the primary. With 0, the entries of a crashed
-# pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then answers
-# all reads itself.
-replicas: 1
+# -- Number of pods that store each entry: its primary and its replicas. With 1, the entries of a
+# crashed pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then
+# answers all reads itself.
+copies: 2
 
 # -- Label of the pods that contains their zone, such as `topology.kubernetes.io/zone`. The copies
 # of an entry are then in different zones. Kubernetes 1.35 and later copy this label from the node
@@ -29,7 +39,7 @@ logLevel: info
 
 # -- Other options of the server, such as `evictionPolicy: allkeys-lfu`. Allowed: evictionPolicy,
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
-# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, notifyKeyspaceEvents, partition, startWaitMs,
+# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, notifyKeyspaceEvents, partition, startWaitMs,
 # slowRequestMs, protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls. Protected mode is
 # off, because all clients of a pod come from other machines: without passwords, everybody who
 # reaches the Service can read and write.
@@ -77,7 +87,7 @@ backup:
   # -- User who may read all keys and run `export`. Empty: the default user.
   user: ""
   # -- Existing secret with the password of this user in `password`. Required with
-  # `auth.existingSecret`.
+  # `auth.usersSecret`. Empty: the password of `auth`.
   passwordSecret: ""
   # -- Existing secret with a client certificate in `tls.crt` and `tls.key`. Required with
   # `tls.clients: require`.
@@ -100,13 +110,23 @@ members:
   # certificates. They need the DNS name `members.NAMESPACE.NAME`. Pods read changes without a restart.
   certificateSecret: ""
 
-# Users and passwords of clients.
+# The login of clients: one password, or users. Each of `password`, `existingSecret` and `usersSecret`
+# turns it on. Pods read changes without a restart.
 auth:
-  # -- Existing secret with the users, in the syntax of a Redis ACL file. For a single password:
-  # `user default on >PASSWORD ~* &* +@all`. Pods read changes without a restart. Empty: no login.
+  # -- Require a password. Without another source, `helm install` generates it in the secret
+  # `NAME-auth`, and upgrades keep it. `helm template` and Argo CD would generate a new one each time:
+  # give them `auth.existingSecret`.
+  enabled: false
+  # -- The password, without white space. It is stored in the secret `NAME-auth`.
+  password: ""
+  # -- Existing secret with the password.
   existingSecret: ""
+  # -- Key of that secret that contains the password.
+  existingSecretPasswordKey: password
+  # -- Existing secret with users and their permissions, in the syntax of a Redis ACL file.
+  usersSecret: ""
   # -- Key of that secret that contains the users.
-  secretKey: users.acl
+  usersSecretKey: users.acl
 
 # TLS on the ports for clients. Port 9090 (metrics and health) has no TLS.
 tls:
@@ -216,8 +236,8 @@ grpcService:
   annotations: { traefik.ingress.kubernetes.io/service.serversscheme: h2c }
 
 ingress:
-  # -- Create an Ingress.
-  enabled: true
+  # -- Create an Ingress. Without `auth`, everybody who reaches it can read, write and flush.
+  enabled: false
   # -- Class of the Ingress. Empty: the default of the Kubernetes cluster.
   className: ""
   # -- Host name for HTTP. Empty: all host names. Only one release in a Kubernetes cluster may do

@@ -37,7 +37,7 @@ const schema: Schema = JSON.parse(page('values.schema.json'))
 
 /**
  * Options without a value: fixed ports, seeds, and options for tests. Some of them are available
- * through `extraArgs` and `extraEnv`.
+ * through `extraArgs` and `extraEnv`. `auth` chooses between the files for logins.
  */
 const LEFT_OUT: readonly (keyof Options)[] = [
   'host',
@@ -50,6 +50,7 @@ const LEFT_OUT: readonly (keyof Options)[] = [
   'peerPort',
   'adminPort',
   'memberKeys',
+  'aclFile',
   'passwordFile',
   'password',
   'seeds',
@@ -58,7 +59,6 @@ const LEFT_OUT: readonly (keyof Options)[] = [
 
 /** Values with another name than their option. */
 const RENAMED: Readonly<Record<string, keyof Options>> = {
-  replicas: 'replicas',
   maxMemoryBytes: 'maxMemoryBytes',
   logLevel: 'logLevel',
   'stop.drainMs': 'drainMs',
@@ -95,7 +95,7 @@ test('every value has a description, and every description a value', () => {
   // A value may be a map without a fixed schema, such as requests and limits.
   for (const path of described)
     assert.ok(schemaAt(path) !== undefined || all.some((leaf) => path.startsWith(`${leaf}.`)), path)
-  const expected = all.filter((path) => !/^(?:global|options)\./.test(path))
+  const expected = all.filter((path) => !/^(?:global\.|options\.|replicas$)/.test(path))
   const missing = expected.filter((path) => !described.some((other) => path === other || path.startsWith(`${other}.`)))
   // For maps without a fixed schema, the described defaults count.
   assert.equal(

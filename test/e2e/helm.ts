@@ -43,7 +43,7 @@ export class Release {
       CHART,
       ...(file === undefined ? [] : ['--values', file]),
       '--set',
-      `ingress.host=${this.host}`,
+      `ingress.enabled=true,ingress.host=${this.host}`,
       ...setting([...imageTag(image), ...values]),
       ...WAITING,
     ])

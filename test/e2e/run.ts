@@ -28,6 +28,7 @@ import { rolledWithReplicaReads } from './scenarios/replica-reads.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
 import { secured } from './scenarios/security.ts'
+import { installedAsSubchart } from './scenarios/subchart.ts'
 import { twoReleases } from './scenarios/two-releases.ts'
 import { badImage, upgradedValues, upgradedVersion } from './scenarios/upgrade.ts'
 import { allKilledWithVolumes, backupRestored, volumesAdded } from './scenarios/volumes.ts'
@@ -37,6 +38,7 @@ const SCENARIOS: readonly Scenario[] = [
   applied,
   judged,
   installedByHelm,
+  installedAsSubchart,
   installedWithFiles,
   grpcServed,
   twoReleases,

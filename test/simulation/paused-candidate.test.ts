@@ -127,7 +127,8 @@ test('a member that has announced its leave serves no slot, because the others t
   run.startAll()
   run.untilAgreed()
   const { node } = [...run.instances.values()][0] as Instance
-  const served = (): number => KEYS.filter((key) => node.internals.replication.executes(slotOf(Buffer.from(key)))).length
+  const served = (): number =>
+    KEYS.filter((key) => node.internals.replication.executes(slotOf(Buffer.from(key)))).length
   assert.ok(served() > 0)
   node.stop(500, () => {})
   assert.is(served(), 0)

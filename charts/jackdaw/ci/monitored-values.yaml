@@ -2,8 +2,8 @@
 # the secret `jackdaw-keys`.
 members:
   existingSecret: jackdaw-keys
-ingress:
-  enabled: false
+auth:
+  enabled: true
 httpRoute:
   enabled: true
   parentRefs:

@@ -1,6 +1,8 @@
-# For production: two replicas in different zones, five to seven pods depending on the load, and a
-# network policy.
-replicas: 2
+# For production: three copies in different zones, five to seven pods depending on the load, a
+# password, and a network policy.
+copies: 3
+auth:
+  enabled: true
 maxMemoryBytes: 256MiB
 options:
   evictionPolicy: allkeys-lfu

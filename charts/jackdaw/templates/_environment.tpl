@@ -22,7 +22,7 @@
   value: {{ .Values.discovery }}
 {{- if eq .Values.discovery "kubernetes" }}
 - name: JACKDAW_KUBERNETES_SELECTOR
-  value: app.kubernetes.io/name=jackdaw,app.kubernetes.io/instance={{ .Release.Name }}
+  value: app.kubernetes.io/name={{ include "jackdaw.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
 - name: JACKDAW_KUBERNETES_STATEFUL_SET
   value: {{ include "jackdaw.fullname" . }}
 {{- else }}
@@ -36,7 +36,7 @@
       fieldPath: metadata.labels['{{ . }}']
 {{- end }}
 - name: JACKDAW_REPLICAS
-  value: {{ include "jackdaw.plain" .Values.replicas | quote }}
+  value: {{ include "jackdaw.replicasOfEntry" . | quote }}
 {{- with .Values.maxMemoryBytes }}
 - name: JACKDAW_MAX_MEMORY_BYTES
   value: {{ include "jackdaw.plain" . | quote }}
@@ -59,9 +59,9 @@
   value: /etc/jackdaw/members/keys
 - name: JACKDAW_MEMBER_VERIFY
   value: {{ (include "jackdaw.memberSecret" . | fromYaml).verify | quote }}
-{{- if .Values.auth.existingSecret }}
-- name: JACKDAW_ACL_FILE
-  value: /etc/jackdaw/auth/users.acl
+{{- with include "jackdaw.authSecret" . | fromYaml }}
+- name: {{ .variable }}
+  value: /etc/jackdaw/auth/{{ .file }}
 {{- end }}
 {{- if .Values.members.certificateSecret }}
 - name: JACKDAW_MEMBER_CERTIFICATES

@@ -1,31 +1,39 @@
+{{/* The name of the application. In a parent chart, `.Chart.Name` is the alias, so two aliases do not select each other's pods. */}}
+{{- define "jackdaw.name" -}}
+{{- default .Chart.Name .Values.nameOverride | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
 {{/* The name of all objects. At most 52 characters, because a label of the pods appends a hyphen and a hash of 10 characters. */}}
 {{- define "jackdaw.fullname" -}}
 {{- $name := default .Release.Name .Values.fullnameOverride -}}
-{{- if and (not .Values.fullnameOverride) (not (contains .Chart.Name .Release.Name)) -}}
-{{- $name = printf "%s-%s" .Release.Name .Chart.Name -}}
+{{- if and (not .Values.fullnameOverride) (not (contains (include "jackdaw.name" .) .Release.Name)) -}}
+{{- $name = printf "%s-%s" .Release.Name (include "jackdaw.name" .) -}}
 {{- end -}}
 {{- $name | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 
 {{- define "jackdaw.selectorLabels" -}}
-app.kubernetes.io/name: jackdaw
+app.kubernetes.io/name: {{ include "jackdaw.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{- define "jackdaw.commonLabels" -}}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
-{{- end -}}
-
 {{- define "jackdaw.labels" -}}
-{{ include "jackdaw.selectorLabels" . }}
-{{ include "jackdaw.commonLabels" . }}
+{{- $own := dict
+  "app.kubernetes.io/version" .Chart.AppVersion
+  "app.kubernetes.io/managed-by" .Release.Service
+  "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version)
+-}}
+{{- merge (include "jackdaw.selectorLabels" . | fromYaml) (.Values.commonLabels | default dict) $own | toYaml -}}
 {{- end -}}
 
-{{/* Labels for the pods of `helm test`. The name differs, so that Services, the disruption budget and discovery do not select these pods. */}}
+{{/* Arguments: a list of the root and of labels that take precedence. */}}
+{{- define "jackdaw.labelsWith" -}}
+{{- merge (dict) (last . | default dict) (include "jackdaw.labels" (first .) | fromYaml) | toYaml -}}
+{{- end -}}
+
+{{/* Selects the pods of `helm test`. The name differs, so that Services, the disruption budget and discovery do not select these pods. */}}
 {{- define "jackdaw.testLabels" -}}
-app.kubernetes.io/name: jackdaw-test
+app.kubernetes.io/name: {{ include "jackdaw.name" . }}-test
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
@@ -34,9 +42,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- include "jackdaw.fullname" . | trunc 45 | trimSuffix "-" -}}-backup
 {{- end -}}
 
-{{/* Labels for the pods that write backups. */}}
+{{/* Selects the pods that write backups. */}}
 {{- define "jackdaw.backupLabels" -}}
-app.kubernetes.io/name: jackdaw-backup
+app.kubernetes.io/name: {{ include "jackdaw.name" . }}-backup
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
@@ -56,9 +64,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
 {{- define "jackdaw.imagePullSecrets" -}}
-{{- $secrets := .Values.imagePullSecrets -}}
-{{- with .Values.global -}}
-{{- with .imagePullSecrets -}}{{- $secrets = concat . ($secrets | default list) -}}{{- end -}}
+{{- $secrets := list -}}
+{{- range concat ((.Values.global).imagePullSecrets | default list) (.Values.imagePullSecrets | default list) -}}
+{{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) -}}
 {{- end -}}
 {{- with $secrets -}}
 imagePullSecrets:
@@ -172,6 +180,40 @@ the value `members.verify` begins the second phase.
 {{- $verify := ternary $created "on" .Release.IsUpgrade -}}
 {{- dict "name" $name "key" "keys" "verify" (default $verify $members.verify) "isOwn" true | toYaml -}}
 {{- end -}}
+{{- end -}}
+
+{{/*
+The secret with the login of clients: name, key, the file in the pod and the variable that names it,
+and isOwn if the chart creates the secret. Empty without a login.
+*/}}
+{{- define "jackdaw.authSecret" -}}
+{{- $password := dict "file" "password" "variable" "JACKDAW_PASSWORD_FILE" -}}
+{{- with .Values.auth -}}
+{{- if .usersSecret -}}
+{{- dict "name" .usersSecret "key" .usersSecretKey "file" "users.acl" "variable" "JACKDAW_ACL_FILE" | toYaml -}}
+{{- else if .existingSecret -}}
+{{- dict "name" .existingSecret "key" .existingSecretPasswordKey | merge $password | toYaml -}}
+{{- else if or .enabled .password -}}
+{{- dict "name" (printf "%s-auth" (include "jackdaw.fullname" $)) "key" "password" "isOwn" true | merge $password | toYaml -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The variable with the password for the command line. Empty without a login, and with users. */}}
+{{- define "jackdaw.passwordVariable" -}}
+{{- $secret := include "jackdaw.authSecret" . | fromYaml -}}
+{{- if and $secret (not .Values.auth.usersSecret) -}}
+- name: JACKDAW_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ $secret.name }}
+      key: {{ $secret.key | quote }}
+{{- end -}}
+{{- end -}}
+
+{{/* The server counts the replicas of an entry, without its primary. */}}
+{{- define "jackdaw.replicasOfEntry" -}}
+{{- if eq (toString .Values.copies) "all" -}}all{{- else -}}{{ sub (int .Values.copies) 1 }}{{- end -}}
 {{- end -}}
 
 {{/* The secret with the certificate for clients. Empty without TLS. */}}

@@ -11,8 +11,10 @@
 {{- fail (printf "image.repository is %s, but must be lower-case letters and digits, with slashes, dots, hyphens and underscores between them; set the tag in image.tag" .Values.image.repository) -}}
 {{- end -}}
 {{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
-{{- if hasKey ($.Values.podLabels | default dict) $label -}}
-{{- fail (printf "podLabels has %s, which selects the pods: choose another label" $label) -}}
+{{- range $value := list "podLabels" "commonLabels" -}}
+{{- if hasKey (get $.Values $value | default dict) $label -}}
+{{- fail (printf "%s has %s, which selects the pods: choose another label" $value $label) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -46,8 +48,8 @@
 {{- end -}}
 {{- $volumes := dict "tmp" true "member-keys" true -}}
 {{- $paths := dict "/tmp" true "/etc/jackdaw/members" true -}}
-{{- if $values.auth.existingSecret -}}
-{{- $_ := set $volumes "users" true -}}
+{{- if include "jackdaw.authSecret" . -}}
+{{- $_ := set $volumes "auth" true -}}
 {{- $_ := set $paths "/etc/jackdaw/auth" true -}}
 {{- end -}}
 {{- if $values.members.certificateSecret -}}

@@ -46,7 +46,7 @@ kubernetes-selector: ""
 kubernetes-stateful-set: ""
 pod-uid: ""
 zone: zoneLabel
-replicas: replicas
+replicas: copies
 partition: options.partition
 start-wait-ms: options.startWaitMs
 data-dir: persistence.enabled
@@ -62,12 +62,13 @@ output-buffer-limit-bytes: options.outputBufferLimitBytes
 idle-timeout-ms: options.idleTimeoutMs
 forward-timeout-ms: options.forwardTimeoutMs
 max-stale-ms: options.maxStaleMs
+ack: options.ack
 notify-keyspace-events: options.notifyKeyspaceEvents
 drain-ms: stop.drainMs
 stop-timeout-ms: stop.timeoutMs
-acl-file: auth.existingSecret
+acl-file: auth.usersSecret
 password-file: auth.existingSecret
-password: auth.existingSecret
+password: auth.password
 protected-mode: options.protectedMode
 log-level: logLevel
 slow-request-ms: options.slowRequestMs

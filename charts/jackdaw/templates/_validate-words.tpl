@@ -16,6 +16,7 @@
   "priorityClassName" $values.priorityClassName
   "members.existingSecret" $values.members.existingSecret
   "auth.existingSecret" $values.auth.existingSecret
+  "auth.usersSecret" $values.auth.usersSecret
   "members.certificateSecret" $values.members.certificateSecret
   "tls.existingSecret" $values.tls.existingSecret
   "ingress.className" $values.ingress.className
@@ -44,6 +45,7 @@
 {{- $values := .Values -}}
 {{- $metrics := $values.metrics -}}
 {{- $labels := dict
+  "commonLabels" $values.commonLabels
   "podLabels" $values.podLabels
   "nodeSelector" $values.nodeSelector
   "metrics.serviceMonitor.labels" $metrics.serviceMonitor.labels

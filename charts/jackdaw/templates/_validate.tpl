@@ -4,7 +4,12 @@ _validate-server.tpl rejects what the server would reject, _validate-api.tpl and
 _validate-words.tpl what the Kubernetes API would reject.
 */}}
 {{- define "jackdaw.validate" -}}
+{{- if eq (toString .Values.enabled) "false" -}}
+{{- fail (printf "enabled is false, but the chart is installed all the same: add `condition: %s.enabled` to the dependency in the Chart.yaml of the parent chart" .Chart.Name) -}}
+{{- end -}}
 {{- include "jackdaw.validateNames" . -}}
+{{- include "jackdaw.validateCopies" . -}}
+{{- include "jackdaw.validateAuth" . -}}
 {{- include "jackdaw.validatePods" . -}}
 {{- include "jackdaw.validateStop" . -}}
 {{- include "jackdaw.validateResources" . -}}
@@ -16,6 +21,28 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- include "jackdaw.validateWords" . -}}
 {{- include "jackdaw.validateExtras" . -}}
 {{- include "jackdaw.validateBackup" . -}}
+{{- end -}}
+
+{{/* The number of copies of each entry. */}}
+{{- define "jackdaw.validateCopies" -}}
+{{- if hasKey .Values "replicas" -}}
+{{- fail "replicas is not a value of this chart: set replicaCount for the number of pods, or copies for the number of pods that store each entry" -}}
+{{- end -}}
+{{- $ack := (.Values.options).ack | default "local" -}}
+{{- if and (ne $ack "local") (or (eq (toString .Values.copies) "1") (eq (include "jackdaw.wantedPods" .) "1")) -}}
+{{- fail (printf "options.ack is %s, but an entry has no replica, so every write would fail: set at least 2 pods and 2 copies" $ack) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The login has one source. */}}
+{{- define "jackdaw.validateAuth" -}}
+{{- $given := list -}}
+{{- range $name := list "password" "existingSecret" "usersSecret" -}}
+{{- if get $.Values.auth $name -}}{{- $given = append $given (printf "auth.%s" $name) -}}{{- end -}}
+{{- end -}}
+{{- if gt (len $given) 1 -}}
+{{- fail (printf "%s are set, but clients can have only one kind of login: set one of them" (join " and " $given)) -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The number of pods, and which of them are updated. */}}
@@ -127,8 +154,8 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{/* A CronJob that cannot log in would fail unseen. */}}
 {{- define "jackdaw.validateBackup" -}}
 {{- if .Values.backup.enabled -}}
-{{- if and .Values.auth.existingSecret (not .Values.backup.passwordSecret) -}}
-{{- fail "backup.passwordSecret is empty, but auth.existingSecret requires a login: set the secret with the password of backup.user" -}}
+{{- if and .Values.auth.usersSecret (not .Values.backup.passwordSecret) -}}
+{{- fail "backup.passwordSecret is empty, but auth.usersSecret requires a login: set the secret with the password of backup.user" -}}
 {{- end -}}
 {{- if and (include "jackdaw.tlsSecret" .) (eq .Values.tls.clients "require") (not .Values.backup.certificateSecret) -}}
 {{- fail "backup.certificateSecret is empty, but tls.clients is require: set the secret with a client certificate" -}}

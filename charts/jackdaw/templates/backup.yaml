@@ -1,6 +1,7 @@
 {{- if .Values.backup.enabled }}
 {{- $backup := .Values.backup }}
 {{- $name := include "jackdaw.backupName" . }}
+{{- $labels := include "jackdaw.labelsWith" (list . (include "jackdaw.backupLabels" . | fromYaml)) }}
 {{- $tls := include "jackdaw.requiresTls" (dict "root" . "option" "respTls") }}
 {{- if not $backup.existingClaim }}
 apiVersion: v1
@@ -35,13 +36,13 @@ spec:
   jobTemplate:
     metadata:
       labels:
-        {{- include "jackdaw.backupLabels" . | nindent 8 }}
+        {{- $labels | nindent 8 }}
     spec:
       backoffLimit: 3
       template:
         metadata:
           labels:
-            {{- include "jackdaw.backupLabels" . | nindent 12 }}
+            {{- $labels | nindent 12 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
@@ -86,6 +87,10 @@ spec:
                     secretKeyRef:
                       name: {{ . }}
                       key: password
+                {{- else }}
+                {{- with include "jackdaw.passwordVariable" $ }}
+                {{- . | nindent 16 }}
+                {{- end }}
                 {{- end }}
               resources:
                 {{- toYaml $backup.resources | nindent 16 }}

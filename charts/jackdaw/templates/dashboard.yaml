@@ -4,10 +4,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "jackdaw.fullname" . }}-dashboard
   labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-    {{- with .Values.metrics.dashboard.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "jackdaw.labelsWith" (list . .Values.metrics.dashboard.labels) | nindent 4 }}
   {{- with .Values.metrics.dashboard.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

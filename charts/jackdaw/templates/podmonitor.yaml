@@ -4,10 +4,7 @@ kind: PodMonitor
 metadata:
   name: {{ include "jackdaw.fullname" . }}
   labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-    {{- with .Values.metrics.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "jackdaw.labelsWith" (list . .Values.metrics.podMonitor.labels) | nindent 4 }}
 spec:
   jobLabel: app.kubernetes.io/name
   namespaceSelector:

@@ -7,10 +7,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "jackdaw.fullname" . }}
   labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-    {{- with .Values.metrics.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "jackdaw.labelsWith" (list . .Values.metrics.prometheusRule.labels) | nindent 4 }}
 spec:
   groups:
     - name: {{ include "jackdaw.fullname" . }}

@@ -36,7 +36,7 @@ spec:
     metadata:
       labels:
         {{- include "jackdaw.selectorLabels" . | nindent 8 }}
-        {{- with .Values.podLabels }}
+        {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- $annotations := dict }}
@@ -165,8 +165,8 @@ spec:
             - name: member-keys
               mountPath: /etc/jackdaw/members
               readOnly: true
-            {{- if .Values.auth.existingSecret }}
-            - name: users
+            {{- if include "jackdaw.authSecret" . }}
+            - name: auth
               mountPath: /etc/jackdaw/auth
               readOnly: true
             {{- end }}
@@ -202,16 +202,14 @@ spec:
               - key: {{ .key }}
                 path: keys
         {{- end }}
-        {{- with .Values.auth }}
-        {{- if .existingSecret }}
-        - name: users
+        {{- with include "jackdaw.authSecret" . | fromYaml }}
+        - name: auth
           secret:
-            secretName: {{ .existingSecret }}
+            secretName: {{ .name }}
             defaultMode: 0440
             items:
-              - key: {{ .secretKey }}
-                path: users.acl
-        {{- end }}
+              - key: {{ .key | quote }}
+                path: {{ .file }}
         {{- end }}
         {{- with .Values.members.certificateSecret }}
         - name: member-certificates

@@ -48,7 +48,7 @@ tests:
   - it: logs in and uses TLS if the pods require it
     template: templates/backup.yaml
     set:
-      auth.existingSecret: users
+      auth.usersSecret: users
       tls: { existingSecret: certificate, clients: require }
       backup: { enabled: true, existingClaim: backups, user: saver, passwordSecret: saver, certificateSecret: saver-tls }
     asserts:
@@ -64,7 +64,7 @@ tests:
   - it: rejects a backup that could not log in
     template: templates/statefulset.yaml
     set:
-      auth.existingSecret: users
+      auth.usersSecret: users
       backup.enabled: true
     asserts:
       - failedTemplate: { errorPattern: backup.passwordSecret is empty }

@@ -39,6 +39,7 @@ tests:
           errorMessage: 'grpcRoute.enabled is true, but grpcRoute.parentRefs is empty: set the Gateway of the route'
   - it: rejects the same host name for HTTP and gRPC
     set:
+      ingress.enabled: true
       ingress.host: a.example.com
       ingress.grpcHost: a.example.com
     asserts:
@@ -68,7 +69,29 @@ tests:
       extraEnv: [{ name: JACKDAW_REPLICAS, value: "2" }]
     asserts:
       - failedTemplate:
-          errorMessage: 'extraEnv has JACKDAW_REPLICAS, but the chart has a value for it: set replicas'
+          errorMessage: 'extraEnv has JACKDAW_REPLICAS, but the chart has a value for it: set copies'
+  - it: rejects replicas, which could mean pods or copies
+    set:
+      replicas: 5
+    asserts:
+      - failedTemplate:
+          errorMessage: 'replicas is not a value of this chart: set replicaCount for the number of pods, or copies for the number of pods that store each entry'
+  - it: rejects an acknowledgement by replicas that do not exist
+    set:
+      copies: 1
+      options.ack: replica
+    asserts:
+      - failedTemplate: { errorPattern: '^options.ack is replica, but an entry has no replica' }
+  - it: rejects two kinds of login
+    set:
+      auth: { password: secret, usersSecret: users }
+    asserts:
+      - failedTemplate: { errorPattern: '^auth.password and auth.usersSecret are set' }
+  - it: rejects enabled=false in a parent chart without a condition
+    set:
+      enabled: false
+    asserts:
+      - failedTemplate: { errorPattern: 'add `condition: jackdaw.enabled`' }
   - it: rejects two variables with the same name
     set:
       extraEnv: [{ name: TZ, value: UTC }, { name: TZ, value: CET }]

@@ -5,21 +5,28 @@ release:
   name: jackdaw
   namespace: caches
 tests:
-  - it: has no warnings by default, and mentions that the Ingress accepts all host names
+  - it: has no warnings and no Ingress by default
     asserts:
-      - notMatchRegexRaw: { pattern: WARNING }
-      - matchRegexRaw: { pattern: 'HTTP   all host names, because ingress.host is empty\. A second release' }
-  - it: shows the hosts of the Ingress
+      - notMatchRegexRaw: { pattern: WARNING|Ingress }
+  - it: warns about an Ingress without a password, and mentions that it accepts all host names
     set:
-      ingress.host: cache.example.com
-      ingress.grpcHost: grpc.example.com
+      ingress.enabled: true
+    asserts:
+      - matchRegexRaw: { pattern: 'WARNING: The cache is published \(ingress.enabled\) and has no password' }
+      - matchRegexRaw: { pattern: 'HTTP   all host names, because ingress.host is empty\. A second release' }
+  - it: warns about a load balancer without a password
+    set:
+      service.type: LoadBalancer
+    asserts:
+      - matchRegexRaw: { pattern: 'WARNING: The cache is published \(service.type\)' }
+  - it: shows the hosts of the Ingress, and how to read the password
+    set:
+      auth.enabled: true
+      ingress: { enabled: true, host: cache.example.com, grpcHost: grpc.example.com }
     asserts:
       - matchRegexRaw: { pattern: "HTTP   cache.example.com\n  gRPC   grpc.example.com" }
-  - it: does not mention an Ingress that is disabled
-    set:
-      ingress.enabled: false
-    asserts:
-      - notMatchRegexRaw: { pattern: Ingress }
+      - matchRegexRaw: { pattern: "get secret jackdaw-auth" }
+      - notMatchRegexRaw: { pattern: WARNING }
   - it: counts a copy for each pod with the values for a cache that is mostly read
     values: [../ci/mostly-read-values.yaml]
     set:
@@ -38,12 +45,12 @@ tests:
     set:
       podDisruptionBudget.maxUnavailable: 2
     asserts:
-      - matchRegexRaw: { pattern: 'maxUnavailable is 2, but the number of replicas is only 1' }
+      - matchRegexRaw: { pattern: 'maxUnavailable is 2, but copies is only 2' }
   - it: warns if the disruption budget in percent allows the loss of all copies
     set:
       podDisruptionBudget.maxUnavailable: 34%
     asserts:
-      - matchRegexRaw: { pattern: 'maxUnavailable is 34%, 2 of 3 pods, but the number of replicas is only 1' }
+      - matchRegexRaw: { pattern: 'maxUnavailable is 34%, 2 of 3 pods, but copies is only 2' }
   - it: does not warn if the percentage allows one pod
     set:
       podDisruptionBudget.maxUnavailable: 33%

@@ -6,7 +6,12 @@ templates:
 release:
   name: jackdaw
 tests:
-  - it: creates an Ingress for all hosts and no routes by default
+  - it: publishes nothing by default
+    asserts:
+      - hasDocuments: { count: 0 }
+  - it: creates an Ingress for all hosts
+    set:
+      ingress.enabled: true
     asserts:
       - containsDocument: { kind: Ingress, apiVersion: networking.k8s.io/v1 }
         template: templates/ingress.yaml
@@ -19,6 +24,7 @@ tests:
   - it: routes a separate host to gRPC
     template: templates/ingress.yaml
     set:
+      ingress.enabled: true
       ingress.host: cache.example.com
       ingress.grpcHost: grpc.example.com
       ingress.className: traefik

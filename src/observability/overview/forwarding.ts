@@ -33,6 +33,7 @@ export function forwardingOf(input: ForwardingInput): Forwarding | null {
 
 function adviceOf({ maxStaleMs, replicas, members }: ForwardingInput): string {
   if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
-  if (replicas + 1 < members) return 'If all keys fit into each member, set replicas=all, so that each one can answer.'
+  if (replicas + 1 < members)
+    return 'If all keys fit into each member, keep a copy on each: replicas=all, or copies=all in the chart.'
   return 'Writes need the primary. The client for Node.js and clients for Redis Cluster send them there directly.'
 }

@@ -53,11 +53,11 @@ export const judged: Scenario = {
 }
 
 export const installedWithFiles: Scenario = {
-  name: "the chart's minimal and production values install and pass helm test",
+  name: "the chart's values for development, a cache and production install and pass helm test",
   timeoutMs: 500_000,
   long: true,
   async run({ settings, note }) {
-    for (const file of VALUES.filter((path) => /(minimal|production)-values/.test(path))) {
+    for (const file of VALUES.filter((path) => /(development|cache|production)-values/.test(path))) {
       await inNamespace(settings, NAMESPACE, async () => {
         const release = new Release(settings, NAMESPACE)
         const startedAt = performance.now()

@@ -35,7 +35,7 @@ export const secured: Scenario = {
       const { cert, key } = new TestCa().issue('jackdaw')
       await kube.kubectl(['create', 'secret', 'tls', 'certificate', `--cert=${cert}`, `--key=${key}`])
       // Clients without a login or TLS are served until all have both.
-      const secure = ['auth.existingSecret=logins', 'tls.existingSecret=certificate', 'tls.mode=allow']
+      const secure = ['auth.usersSecret=logins', 'tls.existingSecret=certificate', 'tls.mode=allow']
       await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, users and TLS on', host), () => release.upgrade(secure)),
       )
@@ -53,7 +53,7 @@ export const secured: Scenario = {
       await putUsers(kube, OPEN)
       await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, users and TLS off', host), () =>
-          release.upgrade(['auth.existingSecret=', 'tls.existingSecret=']),
+          release.upgrade(['auth.usersSecret=', 'tls.existingSecret=']),
         ),
       )
       note(

@@ -23,7 +23,7 @@ test('the hint names the next option that would help', () => {
   const samples = [sample(100, { local: 1, forwarded: 2 })]
   const hint = (options: Partial<ForwardingInput>): string => forwardingOf({ ...NOW, samples, ...options })?.hint ?? ''
   assert.match(hint({}), 'set maxStaleMs')
-  assert.match(hint({ maxStaleMs: 1000 }), 'set replicas=all')
+  assert.match(hint({ maxStaleMs: 1000 }), 'replicas=all')
   assert.match(hint({ maxStaleMs: 1000, replicas: 2 }), 'Writes need the primary')
 })
 

@@ -5,8 +5,7 @@ kind: Pod
 metadata:
   name: {{ include "jackdaw.fullname" . }}-test
   labels:
-    {{- include "jackdaw.testLabels" . | nindent 4 }}
-    {{- include "jackdaw.commonLabels" . | nindent 4 }}
+    {{- include "jackdaw.labelsWith" (list . (include "jackdaw.testLabels" . | fromYaml)) | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -40,7 +39,10 @@ spec:
           value: {{ include "jackdaw.fullname" . }}-headless.{{ .Release.Namespace }}.svc
         - name: CLI
           value: /app/jackdaw-cli.js
-        {{- if .Values.auth.existingSecret }}
+        {{- with include "jackdaw.passwordVariable" . }}
+        {{- . | nindent 8 }}
+        {{- end }}
+        {{- if .Values.auth.usersSecret }}
         - name: LOGIN
           value: required
         {{- end }}

@@ -1,10 +1,8 @@
 # One pod without replicas and with little memory: for a laptop or a preview environment.
 replicaCount: 1
-replicas: 0
+copies: 1
 maxMemoryBytes: 48MiB
 discovery: dns
-ingress:
-  enabled: false
 resources:
   requests:
     memory: 256Mi

@@ -1,0 +1,12 @@
+{{- $secret := include "jackdaw.authSecret" . | fromYaml }}
+{{- if $secret.isOwn }}
+{{- $kept := lookup "v1" "Secret" .Release.Namespace $secret.name | default dict | dig "data" "password" "" | b64dec }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $secret.name }}
+  labels:
+    {{- include "jackdaw.labels" . | nindent 4 }}
+data:
+  password: {{ coalesce .Values.auth.password $kept (randAlphaNum 32) | include "jackdaw.plain" | b64enc }}
+{{- end }}
