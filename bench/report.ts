@@ -15,7 +15,12 @@ const NOTHING = '-'
 export function sectionText({ title, text, head, rows, notes }: Section): string {
   const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
   const table = [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
-  return [`### ${title}`, text, table, ...notes].join('\n\n')
+  return [`### ${title}`, wrapped(text), table, ...notes.map(wrapped)].join('\n\n')
+}
+
+/** Breaks lines at spaces, so that they have at most 100 columns. */
+export function wrapped(text: string): string {
+  return text.replace(/(?=.{101})(.{1,100}) /g, '$1\n')
 }
 
 /**

@@ -29,7 +29,7 @@ import {
 import { measureMemory } from './memory.ts'
 import { measureDisk, measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
-import { type Section, sectionText, withReport } from './report.ts'
+import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
 import { goServer, jackdaw, memcached, nginx, redisServer } from './servers.ts'
@@ -169,10 +169,10 @@ function circumstances(part: string): string {
   ]
   const command = ['npm run bench', ...(flags.length === 0 ? [] : ['--', ...flags])].join(' ')
   const when = `\`${command}\`, ${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
-  if (part !== 'bench') return `${when}. Load average at the start: ${startLoad}.`
-  return (
+  if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
+  return wrapped(
     `${when}; ${describePrograms()}. ` +
-    `Servers on one core, load generators on the other, over loopback. Medians of ${plan.rounds} alternating rounds.`
+      `Servers on one core, load generators on the other, over loopback. Medians of ${plan.rounds} alternating rounds.`,
   )
 }
 

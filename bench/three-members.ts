@@ -4,6 +4,7 @@
  * The figure is the CPU time of all members together, because that decides how much more several
  * cores serve than one. The connections are spread over all members. V8 needs tens of thousands of
  * messages between members until their code is optimized, so each load has a long warm-up.
+ * It has few connections, which cause the most messages.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -27,7 +28,8 @@ const KEYS = Array.from({ length: 30_000 }, (_, i) => mixedKey(i))
 const PAIRS_AT_A_TIME = 1_000
 const SECONDS = 2
 /** For three processes. */
-const WARM_SECONDS = 15
+const WARM_SECONDS = 24
+const WARM_CONNECTIONS = 12
 /** Requests of one run over RESP, which is repeated until the time is over. */
 const RESP_REQUESTS = 30_000
 /** Until slots have moved to their members and are no longer reviewed. */
@@ -45,7 +47,7 @@ interface Group {
 }
 
 /** Loads the group for about `seconds`, and returns the number of requests. */
-type Load = (group: Group, seconds: number) => Promise<number>
+type Load = (group: Group, seconds: number, connections?: number) => Promise<number>
 
 /** `go` and `hasRedis` are the rivals. Rows without their rival are left out. */
 export async function measureMembers(
@@ -70,7 +72,10 @@ export async function measureMembers(
   const compare = async (what: string, load: Load, three: Group, other: Group | null, goal: number) => {
     if (other === null) return
     const costs: [number[], number[]] = [[], []]
-    for (const group of [other, three]) await load(group, plan.quick ? 1 : (WARM_SECONDS * group.servers.length) / 3)
+    for (const group of [other, three]) {
+      if (!plan.quick) await load(group, (WARM_SECONDS * group.servers.length) / 3, WARM_CONNECTIONS)
+      await load(group, 1)
+    }
     for (let round = 0; round < plan.rounds; round++)
       for (const [i, group] of [three, other].entries()) costs[i]?.push(await costOf(group, load, plan))
     const ratio = spreadOf(costs[0].map((cost, round) => (costs[1][round] as number) / cost))
@@ -159,8 +164,8 @@ function httpOf(server: ServerProcess): Pick<ServerProcess, 'port' | 'cpuMicros'
 function httpLoad(): Load {
   const pathsFile = join(temporaryFolder('members'), 'paths')
   writeFileSync(pathsFile, KEYS.map((key) => `/get/${key}\n`).join(''))
-  return async ({ asked }, seconds) => {
-    const load = { path: '/', pathsFile, seconds, connections: CONNECTIONS / asked.length }
+  return async ({ asked }, seconds, connections = CONNECTIONS) => {
+    const load = { path: '/', pathsFile, seconds, connections: connections / asked.length }
     const samples = await Promise.all(asked.map((server) => wrk(httpOf(server), load)))
     return samples.reduce((sum, { requests }) => sum + requests, 0)
   }
@@ -171,10 +176,10 @@ type Aim = (server: ServerProcess) => Promise<{ readonly port: number; readonly 
 
 function respLoad(
   command: Command,
-  connections: number = CONNECTIONS,
+  usual: number = CONNECTIONS,
   aim: Aim = async ({ port }) => ({ port, keys: KEYS }),
 ): Load {
-  return async ({ asked }, seconds) => {
+  return async ({ asked }, seconds, connections = usual) => {
     const aims = await Promise.all(asked.map(aim))
     const share = { connections: connections / asked.length, requests: RESP_REQUESTS / asked.length }
     const endMs = performance.now() + seconds * 1000
