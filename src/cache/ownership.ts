@@ -50,6 +50,8 @@ export interface SlotOwnership {
   mayBeBehind(slot: number): boolean
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
+  /** Whether this member knows the time of its cluster and an owner of each slot. */
+  readonly hasJoined: boolean
   /** Whether `executes` may be false for a primary slot, because no majority has confirmed it. */
   readonly hasUnconfirmedSlots: boolean
   /** Whether this member may write to the slot now, also if it is locked. */

@@ -291,6 +291,10 @@ export class Replication {
     this.#localReplicas.refresh(slot)
   }
 
+  get hasJoined(): boolean {
+    return this.#context.hybrid.settled && this.#table.unowned.size === 0
+  }
+
   get refusesWrites(): boolean {
     return this.#lease.refusesWrites
   }

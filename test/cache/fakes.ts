@@ -140,6 +140,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   /** Number of calls of this fake. */
   asked = 0
   refusesWrites = false
+  hasJoined = true
   hasUnconfirmedSlots = false
   wasPaused = false
   mayMerge = false

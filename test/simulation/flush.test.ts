@@ -124,4 +124,18 @@ test('a flush lists an unreachable member for as long as it is cut off, but not 
   run.close()
 })
 
+test('a flush at a member that has just started waits until the member has joined', () => {
+  const run = cluster({ nodes: 2, seed: 1 })
+  run.startAll()
+  run.untilAgreed()
+  write(run, 'before')
+  const [name = ''] = run.instances.keys()
+  run.clock.advance(1000)
+  run.kill(name)
+  flush(run, run.start(name, { wallOffsetMs: -60_000 }))
+  run.untilAgreed()
+  assert.equal(read(run, 'before'), everywhere(run, 0))
+  run.close()
+})
+
 test.run()

@@ -64,6 +64,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       fetchKeys: (_keys, _slot, done) => done(),
       fenced: false,
       refusesWrites: false,
+      hasJoined: true,
       hasUnconfirmedSlots: false,
       acceptsWrites: () => true,
       wasPaused: false,

@@ -17,7 +17,7 @@ import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
-import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
+import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
 import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE } from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
@@ -124,12 +124,11 @@ export class ClusterCommands implements Cluster {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
       return
     }
-    const asked = { scope: 'prefix', prefix, ms: this.#context.hybrid.physicalMs(), counter: 0 } as const
-    this.#askClocks(asked, done, (latest, unreached) => {
+    this.#askClocks(prefix, done, (latest, unreached) => {
       // The margin puts versions ahead of the clock. That is only accepted if a member may be
       // writing that has not got the rule.
       const { ms, counter } = unreached.length > 0 ? this.#withMargin(latest) : latest
-      const rule = { ...asked, ms, counter }
+      const rule = { scope: 'prefix', prefix, ms, counter } as const
       this.#context.ownership.invalidate(rule)
       this.#tellOthers(INVALIDATE, rule, unreached, done)
     })
@@ -173,15 +172,23 @@ export class ClusterCommands implements Cluster {
    * that may only be isolated. These keep their entries until they are reached again.
    */
   #askClocks(
-    asked: InvalidationRule | null,
+    prefix: Buffer | null,
     done: Done<FlushResult>,
     next: (latest: Stamp, unreached: readonly string[]) => void,
+    untilMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs,
   ): void {
-    const { ownership } = this.#context
+    const { clock, hybrid, ownership } = this.#context
+    // Until then, it knows neither the members that have the entries nor their time.
+    if (!ownership.hasJoined) {
+      if (clock.now() < untilMs) clock.after(FAN_OUT_RETRY_MS, () => this.#askClocks(prefix, done, next, untilMs))
+      else done(new CacheError('TRY_AGAIN', 'this member has not joined its cluster yet'), null)
+      return
+    }
     if (ownership.refusesWrites) {
       done(writesRefused(), null)
       return
     }
+    const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.physicalMs(), counter: 0 } as const)
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Without the clock of a member, its entries may be above the stamp.
