@@ -284,7 +284,7 @@ export class Node {
     this.#checkView()
   }
 
-  /** Becomes true when all assigned slots are in sync, and stays true until the member stops. */
+  /** Becomes true with `Replication.hasAssignedCopies`, and stays true until the member stops. */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const unreached = this.#reach.describe()
     const state = this.#ready ? 'ready' : this.#notReadyReason()
@@ -519,9 +519,9 @@ export class Node {
     else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
     const delayMs = this.#replication.tick()
     this.#planTick(this.#ready ? delayMs : TICK_MS)
-    if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.assignedSlotsInSync()) {
+    if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.hasAssignedCopies()) {
       this.#ready = true
-      this.#parts.logger.info({ members: this.#membership.stats().alive + 1 }, 'ready: all assigned slots are in sync')
+      this.#parts.logger.info({ members: this.#membership.stats().alive + 1 }, 'ready: the assigned slots are in sync')
     }
   }
 

@@ -527,7 +527,7 @@ export class Replication {
    * Whether all copies that are assigned to this member are in sync now. A full member that has
    * taken over slots does not wait for copies: after a restart of all, no member would be ready.
    */
-  assignedSlotsInSync(): boolean {
+  hasAssignedCopies(): boolean {
     const self = this.#context.self().name
     const waits = this.#failover.failedOverTotal === 0 || this.#localReplicas.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {

@@ -120,7 +120,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       {
         file: 'node/node.ts',
         find: '    const delayMs = this.#replication.tick()\n',
-        replace: 'const delayMs = this.#replication.tick(); this.#ready &&= this.#replication.assignedSlotsInSync()\n',
+        replace: 'const delayMs = this.#replication.tick(); this.#ready &&= this.#replication.hasAssignedCopies()\n',
       },
     ],
     seed: 1,

@@ -30,7 +30,7 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     responses: [
       {
         status: 200,
-        description: 'All assigned slots are in sync, and the member is not stopping.',
+        description: 'The assigned slots are in sync, as far as they fit after a failover, and the member is not stopping.',
         contents: [text('OK')],
       },
       {
