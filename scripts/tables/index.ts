@@ -122,6 +122,7 @@ const COMMAND_GROUPS: Readonly<Record<CommandRow['group'], string>> = {
   list: 'List commands',
   set: 'Set commands',
   sortedset: 'Sorted set commands',
+  stream: 'Stream commands',
   generic: 'Key commands',
   search: 'Search',
   transactions: 'Transactions',

@@ -21,7 +21,7 @@ const NAMES: ReadonlySet<string> = new Set([
     hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
     pfadd pfcount pfdebug pfmerge pfselftest
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
-    xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim
+    xack xackdel xautoclaim xcfgset xclaim xdelex xpending xreadgroup xsetid
   `),
   ...subcommands('client', 'import-source'),
   ...subcommands(

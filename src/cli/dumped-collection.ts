@@ -3,11 +3,12 @@
  * larger than an argument may be, or has a format that the server does not know. Other clients can
  * see a part of the collection until the last command.
  */
-import { type JackdawClient, ServerError } from '../client/index.ts'
+import { type Argument, type JackdawClient, ServerError } from '../client/index.ts'
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import { SeededRandom, shuffle } from '../lib/random.ts'
 import { readIntset, readListpack, readZiplist, readZipmap } from '../rdb/compact-lists.ts'
 import { crc64 } from '../rdb/crc64.ts'
+import { readStream, STREAM_TYPES, type StreamId } from '../rdb/stream.ts'
 import { readLength, readString } from '../rdb/strings.ts'
 import type { DumpEntry } from './dump-line.ts'
 import { isTooLarge } from './foreign-server.ts'
@@ -131,18 +132,15 @@ export function isCollection(dumped: Buffer): boolean {
  */
 export async function storeByItems(
   client: JackdawClient,
-  { key, value, expiresAtMs }: DumpEntry,
+  entry: DumpEntry,
 ): Promise<{ readonly stored: number; readonly expiring: number }> {
+  const { key, value } = entry
   const [command, read] = TYPES[value[0] as number] as (typeof TYPES)[number]
   const counts = check(value, read)
   if (counts.stored === 0) return counts
-  // With each part, so that an interrupted import leaves no key without its expiry.
-  const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', key, expiresAtMs]]
   const add = async (items: readonly Words[]): Promise<void> => {
     try {
-      const replies = await client.pipeline([[command, key, ...items.flat()], ...expiry])
-      const refusal = replies.find((reply) => reply instanceof ServerError)
-      if (refusal !== undefined) throw refusal
+      await sendPart(client, entry, [[command, key, ...items.flat()]])
     } catch (error) {
       // `maxValueBytes` limits the items of a command together.
       if (items.length === 1 || !isTooLarge(error)) throw error
@@ -150,24 +148,82 @@ export async function storeByItems(
       await add(items.slice(items.length >> 1))
     }
   }
+  await replace(client, key, partsOf(read(readerOf(value))), add)
+  return counts
+}
+
+export function isStream(dumped: Buffer): boolean {
+  return STREAM_TYPES.includes(dumped[0] ?? -1)
+}
+
+/**
+ * Returns the number of consumer groups, which are left out. Throws `MalformedError` before
+ * anything is changed.
+ */
+export async function storeStream(client: JackdawClient, entry: DumpEntry): Promise<number> {
+  const { key, value } = entry
+  const idOf = ({ ms, sequence }: StreamId): string => `${ms}-${sequence}`
+  const read = (): ReturnType<typeof readStream> => readStream(readerOf(value), value[0] as number)
+  checkSum(value)
+  let lastEntry = '0-0'
+  const checked = read()
+  let next = checked.next()
+  for (; !next.done; next = checked.next()) lastEntry = idOf(next.value)
+  const { last, groups } = next.value
+  const commands = function* (): Generator<Words, void, undefined> {
+    for (const one of read()) yield ['XADD', key, idOf(one), ...one.fields]
+    if (lastEntry !== '0-0' && lastEntry === idOf(last)) return
+    // Only a deleted entry leaves its ID behind, or a stream without entries.
+    const id = idOf(last) === '0-0' ? '0-1' : idOf(last)
+    yield* [
+      ['XADD', key, id, '', ''],
+      ['XDEL', key, id],
+    ]
+  }
+  await replace(client, key, partsOf(commands()), (part) => sendPart(client, entry, part))
+  return groups
+}
+
+/** Deletes the key and stores the parts. If one of them fails, deletes the key again. */
+async function replace(
+  client: JackdawClient,
+  key: Buffer,
+  parts: Iterable<readonly Words[]>,
+  store: (part: readonly Words[]) => Promise<void>,
+): Promise<void> {
   await client.delete(key)
   try {
-    for (const items of partsOf(read(readerOf(value)))) await add(items)
+    for (const part of parts) await store(part)
   } catch (error) {
     await client.delete(key)
     throw error
   }
-  return counts
+}
+
+async function sendPart(
+  client: JackdawClient,
+  { key, expiresAtMs }: DumpEntry,
+  commands: readonly (readonly Argument[])[],
+): Promise<void> {
+  // With each part, so that an interrupted import leaves no key without its expiry.
+  const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', key, expiresAtMs]]
+  const replies = await client.pipeline([...commands, ...expiry])
+  const refusal = replies.find((reply) => reply instanceof ServerError)
+  if (refusal !== undefined) throw refusal
 }
 
 function readerOf(value: Buffer): ByteReader {
   return new ByteReader(value, 1, value.length - FOOTER_BYTES)
 }
 
-function check(value: Buffer, read: ReadItems): { readonly stored: number; readonly expiring: number } {
+function checkSum(value: Buffer): void {
   const end = value.length - CHECKSUM_BYTES
   if (value.length <= FOOTER_BYTES || !crc64(value, end).equals(value.subarray(end)))
     throw new MalformedError('its checksum is wrong')
+}
+
+function check(value: Buffer, read: ReadItems): { readonly stored: number; readonly expiring: number } {
+  checkSum(value)
   const counts = { stored: 0, expiring: 0 }
   const reader = readerOf(value)
   for (const item of read(reader)) counts[item === null ? 'expiring' : 'stored']++

@@ -8,7 +8,7 @@
 import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../client/index.ts'
 import { MalformedError } from '../lib/bytes.ts'
 import type { DumpEntry } from './dump-line.ts'
-import { isCollection, storeByItems } from './dumped-collection.ts'
+import { isCollection, isStream, storeByItems, storeStream } from './dumped-collection.ts'
 import { UsageError } from './exit-code.ts'
 import { isTooLarge, isUnknownCommand, isUnreadableDump } from './foreign-server.ts'
 import type { OnLoss } from './losses.ts'
@@ -147,6 +147,10 @@ async function storeDump(client: JackdawClient, entry: DumpEntry): Promise<Outco
     return STORED
   } catch (error) {
     if (!isUnreadableDump(error) && !isTooLarge(error)) throw error
+  }
+  if (isStream(value)) {
+    const groups = await storeStream(client, entry)
+    return groups === 0 ? STORED : { isStored: true, loss: `stored without its consumer groups: ${groups}` }
   }
   if (!isCollection(value)) return { isStored: false, loss: `not stored, because it is ${typeNameOf(value)}` }
   const { stored, expiring } = await storeByItems(client, entry)

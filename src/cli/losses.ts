@@ -4,7 +4,7 @@ import { toJsonBytes } from './json-bytes.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface Loss {
-  /** What is missing and why, as in `streams are not supported`. Never contains a value. */
+  /** What is missing and why, as in `stored without its tags`. Never contains a value. */
   readonly reason: string
   /** Absent for data without a key, such as a library of functions. */
   readonly key?: Buffer

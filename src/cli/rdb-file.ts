@@ -10,6 +10,7 @@
  */
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import { Crc64, crc64 } from '../rdb/crc64.ts'
+import { STREAM_TYPES } from '../rdb/stream.ts'
 import { readLength, readString, skipStringHead } from '../rdb/strings.ts'
 import { type DumpEntry, expiryOf, kindOfString } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
@@ -43,15 +44,8 @@ const QUICKLIST_2 = 18
 const VALKEY_EXPIRING_HASH = 22
 const EXPIRING_HASH = 24
 const EXPIRING_HASH_LISTPACK = 25
-/** The types of streams, by their version. */
-const STREAMS: readonly (number | undefined)[] = [undefined, 15, 19, 21, 26, 27]
 /** Types whose value is one string. */
 const COMPACT: ReadonlySet<number> = new Set([9, 10, 11, 12, 13, 16, 17, 20])
-
-const NAMES: Readonly<Record<number, string>> = {
-  [MODULE]: 'a value of a module',
-  ...Object.fromEntries(STREAMS.map((type) => [type, 'a stream'])),
-}
 
 /** Checksums exist since this version. 0 means that they are turned off. */
 const CHECKSUM_VERSION = 5
@@ -70,7 +64,7 @@ export function isRdb(start: Buffer): boolean {
 
 /** Returns the name of a type that Jackdaw does not have, from a value as DUMP returns it. */
 export function typeNameOf(dumped: Buffer): string {
-  return NAMES[dumped[0] ?? -1] ?? `a value of the unknown type ${dumped[0]}`
+  return dumped[0] === MODULE ? 'a value of a module' : `a value of the unknown type ${dumped[0]}`
 }
 
 /** Throws `UsageError` if the file is damaged or not complete. */
@@ -178,7 +172,7 @@ class RdbFile {
       await input.skip(8)
       await input.skipStrings(1)
     } else if (type === MODULE) await this.#skipModule()
-    else if (STREAMS.includes(type)) await this.#skipStream(STREAMS.indexOf(type))
+    else if (STREAM_TYPES.includes(type)) await this.#skipStream(STREAM_TYPES.indexOf(type) + 1)
     else throw this.#unknown(type)
     return input.marked()
   }

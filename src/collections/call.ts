@@ -4,7 +4,7 @@
  * Commands run at the primary of their key and again, with the same arguments, at replicas that
  * have a copy of the same version. So a command depends on nothing but its arguments and the
  * collection. One that chooses items at random gets random numbers as arguments, and sets `effect`
- * to a command that names the chosen items.
+ * to a command that names the chosen items. So does a command that uses the time.
  */
 
 import { ByteWriter } from '../lib/bytes.ts'
@@ -36,6 +36,8 @@ export interface CollectionCommand {
 export class Call {
   readonly collection: Collection = new Collection()
   readonly args: StringReader = new StringReader()
+  /** The cluster time at the primary, in ms since 1970. */
+  nowMs = 0
   /** The returned strings. See `strings.ts`. */
   readonly results: ByteWriter = new ByteWriter()
   /** The returned number: for example, of added items. */

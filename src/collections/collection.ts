@@ -1,5 +1,5 @@
 /**
- * Collection: a list, set, hash or sorted set in the value of one entry.
+ * Collection: a list, set, hash, sorted set or stream in the value of one entry.
  *
  * A collection of up to `SMALL_BYTES` is a list of strings, which takes as few bytes as possible:
  *
@@ -256,7 +256,7 @@ export class Collection {
   #setKind(kind: CollectionKind): void {
     this.kind = kind
     this.items.isHashed = kind === ValueKind.Set || kind === ValueKind.Hash
-    this.items.hasValues = kind === ValueKind.Hash || kind === ValueKind.SortedSet
+    this.items.hasValues = kind !== ValueKind.List && kind !== ValueKind.Set
   }
 
   #ensure(bytes: number): void {

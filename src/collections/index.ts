@@ -1,4 +1,4 @@
-/** Lists, sets, hashes and sorted sets, each in the value of one entry. */
+/** Lists, sets, hashes, sorted sets and streams, each in the value of one entry. */
 export { MAX_RESULT_BYTES } from './call.ts'
 export { Collection, MAX_COLLECTION_BYTES } from './collection.ts'
 export * from './combinations.ts'
@@ -10,3 +10,4 @@ export * from './lists.ts'
 export { type CommandCode, CommandRunner, createCollection, writesCollection } from './runner.ts'
 export * from './sets.ts'
 export * from './sorted-sets.ts'
+export * from './streams.ts'

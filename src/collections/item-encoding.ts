@@ -153,6 +153,11 @@ export class StringReader {
     return this.buffer.subarray(this.start, this.end)
   }
 
+  /** Moves to the end and returns views of the remaining strings. */
+  all(): Buffer[] {
+    return Array.from({ length: this.count() }, () => this.bytes())
+  }
+
   /** Moves to the next string, which has 8 bytes. */
   double(): number {
     this.next()

@@ -4,13 +4,16 @@
  *     list, set    ["a", "b"]
  *     hash         {"field": "value"}
  *     sorted set   [{"member": "a", "score": 1}], in order of the scores
+ *     stream       [{"id": "1-0", "fields": ["field", "value"]}], as a field can occur twice
  *
  * Strings that are not UTF-8 become `{"$base64": "..."}`, as everywhere in JSON responses. In the
  * names of fields, invalid bytes become U+FFFD. Infinite scores are "inf" and "-inf".
  */
 import { isUtf8 } from 'node:buffer'
 import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
+import { formatStreamId } from '../model/stream-id.ts'
 import { Collection } from './collection.ts'
+import { StringReader } from './item-encoding.ts'
 
 const collection = new Collection()
 
@@ -18,23 +21,29 @@ const collection = new Collection()
 export function showAsJson(entry: Entry): Entry {
   const { kind, value, valueStart, valueEnd } = entry
   if (!isCollection(kind)) return entry
-  const { buffer, items } = collection.open(value, valueStart, valueEnd)
+  const { items } = collection.open(value, valueStart, valueEnd)
   const parts: string[] = []
-  for (let more = items.first(); more; more = items.next()) {
-    const key = text(buffer, items.keyStart, items.keyEnd)
-    if (kind === ValueKind.Hash)
-      parts.push(
-        `${JSON.stringify(buffer.toString('utf8', items.keyStart, items.keyEnd))}:${text(buffer, items.valueStart, items.valueEnd)}`,
-      )
-    else
-      parts.push(
-        kind === ValueKind.SortedSet
-          ? `{"member":${key},"score":${scoreText(buffer.readDoubleLE(items.valueStart))}}`
-          : key,
-      )
-  }
+  // The first item of a stream is no entry.
+  for (let more = items.seek(kind === ValueKind.Stream ? 1 : 0); more; more = items.next()) parts.push(itemText())
   entry.kind = ValueKind.Json
   return entry.setValue(Buffer.from(kind === ValueKind.Hash ? `{${parts.join()}}` : `[${parts.join()}]`))
+}
+
+function itemText(): string {
+  const { buffer, kind } = collection
+  const { keyStart, keyEnd, valueStart, valueEnd } = collection.items
+  switch (kind) {
+    case ValueKind.Hash:
+      return `${JSON.stringify(buffer.toString('utf8', keyStart, keyEnd))}:${text(buffer, valueStart, valueEnd)}`
+    case ValueKind.SortedSet:
+      return `{"member":${text(buffer, keyStart, keyEnd)},"score":${scoreText(buffer.readDoubleLE(valueStart))}}`
+    case ValueKind.Stream: {
+      const fields = new StringReader(buffer, valueStart, valueEnd).all().map((word) => text(word, 0, word.length))
+      return `{"id":"${formatStreamId(buffer, keyStart)}","fields":[${fields.join()}]}`
+    }
+    default:
+      return text(buffer, keyStart, keyEnd)
+  }
 }
 
 function text(buffer: Buffer, start: number, end: number): string {

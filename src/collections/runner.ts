@@ -16,13 +16,19 @@ import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
 import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
 import { SORTED_SET_COMMANDS, type SortedSetCommand } from './sorted-sets.ts'
+import { STREAM_COMMANDS, type StreamCommand } from './streams.ts'
 
-/** The first byte of a command. The four groups have no value in common. */
-export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand
+/** The first byte of a command. The groups have no value in common. */
+export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand | StreamCommand
 
 const COMMANDS: readonly (CollectionCommand | undefined)[] = Array.from(
   { length: 256 },
-  (_, code) => HASH_COMMANDS[code] ?? SET_COMMANDS[code] ?? LIST_COMMANDS[code] ?? SORTED_SET_COMMANDS[code],
+  (_, code) =>
+    HASH_COMMANDS[code] ??
+    SET_COMMANDS[code] ??
+    LIST_COMMANDS[code] ??
+    SORTED_SET_COMMANDS[code] ??
+    STREAM_COMMANDS[code],
 )
 
 /** Whether the command with this code can change a collection. */

@@ -1,10 +1,10 @@
 /**
  * Sequence: items in a fixed order, divided into leaves, with a cursor.
  *
- * An item is one string, or two for hashes and sorted sets: a key and a value. A small collection
- * is a single leaf. A large one has a directory with the position, length, capacity and number of
- * items of each leaf. So a position is found in O(leaves), and a change moves the bytes of one
- * leaf.
+ * An item is one string, or two for hashes, sorted sets and streams: a key and a value. A small
+ * collection is a single leaf. A large one has a directory with the position, length, capacity and
+ * number of items of each leaf. So a position is found in O(leaves), and a change moves the bytes
+ * of one leaf.
  *
  * In a hashed sequence, the directory also has the lowest hash of each leaf. A key is found by a
  * search for its leaf, whose items have no order.

@@ -24,6 +24,7 @@ export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
   set: 'set',
   hash: 'hash',
   zset: 'sorted set',
+  stream: 'stream',
 }
 
 export interface ShownValue {

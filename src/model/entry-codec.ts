@@ -98,7 +98,7 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const { buffer } = reader
   const at = reader.skip(STAMP_BYTES + 2)
   const flags = buffer[at] as number
-  into.kind = Math.min((flags & KIND_BITS) >>> KIND_SHIFT, ValueKind.SortedSet) as ValueKind
+  into.kind = Math.min((flags & KIND_BITS) >>> KIND_SHIFT, ValueKind.Stream) as ValueKind
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
   into.needsTombstone = (flags & FLAG_NEEDS_TOMBSTONE) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))

@@ -109,6 +109,8 @@ export const ERRORS = {
   HASH_NOT_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value of the field is not a decimal number.'),
   INDEX_OUT_OF_RANGE: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The list has no element at this position.'),
   SCORE_NOT_A_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The sum of the scores is not a number.'),
+  STREAM_ID_TOO_SMALL: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The stream has had an equal or higher ID.'),
+  STREAM_EXHAUSTED: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The stream has had the highest possible ID.'),
   OVERFLOW: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The result is out of range.'),
   PRECONDITION_FAILED: row(412, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'A condition of the request is not met.'),
   CROSS_SLOT: row(

@@ -15,6 +15,7 @@ export const ValueKind = codes('ValueKind', {
   Set: 3,
   Hash: 4,
   SortedSet: 5,
+  Stream: 6,
 })
 export type ValueKind = CodeOf<typeof ValueKind>
 
@@ -23,6 +24,7 @@ export type CollectionKind =
   | typeof ValueKind.Set
   | typeof ValueKind.Hash
   | typeof ValueKind.SortedSet
+  | typeof ValueKind.Stream
 
 export function isCollection(kind: ValueKind): kind is CollectionKind {
   return kind >= ValueKind.List

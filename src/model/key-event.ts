@@ -94,6 +94,10 @@ export const EventCode = codes('EventCode', {
   SortedSetIntersection: 47,
   SortedSetUnion: 48,
   SortedSetDifference: 49,
+  StreamAdd: 50,
+  StreamAddAndTrim: 51,
+  StreamTrim: 52,
+  StreamDelete: 53,
   /** The key is a prefix, and older entries of all keys with it were removed. */
   Invalidated: 127,
 })
@@ -156,6 +160,10 @@ const EVENTS = tableOf(EventCode, {
   SortedSetIntersection: event('set', 'zzinterstore'),
   SortedSetUnion: event('set', 'zzunionstore'),
   SortedSetDifference: event('set', 'zzdiffstore'),
+  StreamAdd: event('set', 'txadd'),
+  StreamAddAndTrim: event('set', 'txadd', 'txtrim'),
+  StreamTrim: event('set', 'txtrim'),
+  StreamDelete: event('set', 'txdel'),
   Invalidated: undefined,
 })
 const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })

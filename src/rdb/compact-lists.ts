@@ -1,10 +1,10 @@
 /**
  * Reads the compact lists of Redis, which have the items of small collections: listpacks
  * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6), zipmaps (`zipmap.c`, until Redis 2.4) and
- * intsets (`intset.c`). Each function calls `each` with the strings in order, and with integers as
- * text. All throw `MalformedError`.
+ * intsets (`intset.c`). Each function that reads calls `each` with the strings in order, and with
+ * integers as text. All throw `MalformedError`.
  */
-import { ByteReader, MalformedError } from '../lib/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 
 type Each = (bytes: Buffer, start: number, end: number) => void
 
@@ -41,10 +41,43 @@ export function readListpack(bytes: Buffer, each: Each): void {
     else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
     else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
     else throw new MalformedError(`a listpack has no encoding ${first}`)
-    // The length of the item follows, in groups of 7 bits.
+    // The length of the item follows, in groups of 7 bits. Redis begins the longest length of each
+    // size with an empty group, and Valkey does not.
     const length = reader.at - start
-    reader.skip(length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : length < 2 ** 28 ? 4 : 5)
+    reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
   }
+}
+
+function groupsOf(length: number): number {
+  return Math.ceil((32 - Math.clz32(length)) / 7)
+}
+
+/** Returns a listpack of strings, and of integers from 0 to 2^31 - 1, as Redis 7.0 reads it. */
+export function listpackOf(items: readonly (Buffer | number)[]): Buffer {
+  const writer = new ByteWriter(64)
+  writer.claim(LISTPACK_HEADER_BYTES)
+  const putLong = (encoding: number, value: number): void => {
+    const at = writer.u8(encoding).claim(4)
+    writer.buffer.writeUInt32LE(value, at)
+  }
+  for (const item of items) {
+    const start = writer.length
+    if (typeof item === 'number') {
+      if (item < 0x80) writer.u8(item)
+      else putLong(0xf3, item)
+    } else {
+      if (item.length < 2 ** 6) writer.u8(0x80 | item.length)
+      else if (item.length < 2 ** 12) writer.u16(0xe000 | item.length)
+      else putLong(0xf0, item.length)
+      writer.raw(item)
+    }
+    const length = writer.length - start
+    const last = groupsOf(length < 2 ** 7 ? length : length + 1) - 1
+    for (let i = last; i >= 0; i--) writer.u8(((length >>> (7 * i)) & 0x7f) | (i === last ? 0 : 0x80))
+  }
+  const bytes = writer.u8(END).view()
+  bytes.writeUInt16LE(Math.min(items.length, 0xffff), bytes.writeUInt32LE(bytes.length))
+  return bytes
 }
 
 export function readZiplist(bytes: Buffer, each: Each): void {

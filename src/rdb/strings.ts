@@ -5,7 +5,7 @@
  *     00  length in 6 bits                     10  length in 4 or 8 bytes
  *     01  length in 14 bits                    11  integer, or LZF: both lengths, compressed bytes
  */
-import { type ByteReader, MalformedError } from '../lib/bytes.ts'
+import { type ByteReader, type ByteWriter, MalformedError } from '../lib/bytes.ts'
 import { decompress } from './lzf.ts'
 
 const LENGTH_14 = 1
@@ -22,6 +22,27 @@ export function readLength(reader: ByteReader): number {
   if (first === LENGTH_32) return reader.u32()
   if (first === LENGTH_64) return Number(reader.buffer.readBigUInt64BE(reader.skip(8)))
   throw new MalformedError(`${first} begins no length`)
+}
+
+/** Like `readLength`, and exact above 2^53. */
+export function readLongLength(reader: ByteReader): bigint {
+  if (reader.peek() !== LENGTH_64) return BigInt(readLength(reader))
+  return reader.buffer.readBigUInt64BE(reader.skip(9) + 1)
+}
+
+export function writeLength(writer: ByteWriter, length: number | bigint): void {
+  if (length < 2 ** 6) writer.u8(Number(length))
+  else if (length < 2 ** 14) writer.u16((LENGTH_14 << 14) | Number(length))
+  else if (length < 2 ** 32) writer.u8(LENGTH_32).u32(Number(length))
+  else {
+    const at = writer.u8(LENGTH_64).claim(8)
+    writer.buffer.writeBigUInt64BE(BigInt(length), at)
+  }
+}
+
+export function writeRdbString(writer: ByteWriter, bytes: Buffer, start: number = 0, end: number = bytes.length): void {
+  writeLength(writer, end - start)
+  writer.raw(bytes, start, end)
 }
 
 /** Skips what comes before the bytes of a string, and returns their number. */

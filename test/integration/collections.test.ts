@@ -20,6 +20,7 @@ const COLLECTIONS = [
   ['SADD set a', '["a"]'],
   ['HSET hash a 1', '{"a":"1"}'],
   ['ZADD sorted 2 b 1.5 a', '[{"member":"a","score":1.5},{"member":"b","score":2}]'],
+  ['XADD stream 5-1 a 1 a 2', '[{"id":"5-1","fields":["a","1","a","2"]}]'],
 ] as const
 
 const { cache, clock } = localCache()

@@ -25,6 +25,8 @@ const OLD_VALUES = {
     '0b38080000000600000000ca9a3b000000000094357700000000005ed0b20000000000286bee0000000000f2052a0100000000bca06501000000',
   'ziplist of a sorted set': '0c191900000016000000040000036f6e6505f2020374776f05f3ff',
   'ziplist of a hash': '0d20200000001b000000060000016103c0010004016203c0020004016303c00300ff',
+  stream:
+    '0f01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff02020100',
   'quicklist of ziplists': '0e010d0d0000000a000000010000f8ff',
 } as const
 
@@ -76,6 +78,9 @@ function* values(): Generator<Argument[]> {
   yield ['SET', 'empty', '']
   yield ['SET', 'number', '-12345']
   yield ['SET', 'long', 'abc'.repeat(10_000)]
+  // The length of this item is where listpacks need a further byte for it.
+  yield ['RPUSH', 'edge', 'x'.repeat(16_378), 'after']
+  yield ['XADD', 'no entries', 'MAXLEN', '0', '5-5', 'a', 'b']
   for (const size of [1, 100, 3000]) {
     const numbers = Array.from({ length: size }, (_, i) => i)
     const texts = [
@@ -90,6 +95,9 @@ function* values(): Generator<Argument[]> {
       ...numbers.map((i) => `item:${i}`),
     ].map(String)
     yield ['RPUSH', `list:${size}`, ...texts]
+    yield ['XADD', 'stream', `${2 ** 40 + size}-${10n ** 19n - BigInt(size)}`, ...texts.flatMap((text) => [text, text])]
+    yield ['XADD', 'stream', `${2 ** 40 + size + 1}-0`, 'a', 'b']
+    yield ['XDEL', 'stream', `${2 ** 40 + size + 1}-0`]
     yield ['SADD', `set:${size}`, ...texts]
     yield ['SADD', `integers:${size}`, ...numbers.map((i) => String(i * size))]
     yield ['HSET', `hash:${size}`, ...texts.flatMap((text, i) => [text, String(i)])]
@@ -112,6 +120,8 @@ function* values(): Generator<Argument[]> {
 const READS = {
   SET: ['GET'],
   RPUSH: ['LRANGE', '0', '-1'],
+  XADD: ['XRANGE', '-', '+'],
+  XDEL: ['XRANGE', '-', '+'],
   SADD: ['SMEMBERS'],
   HSET: ['HGETALL'],
   ZADD: ['ZRANGE', '0', '-1', 'WITHSCORES'],
@@ -137,6 +147,7 @@ withRedis('Redis restores what Jackdaw dumps, and the other way round', async ()
         [read, 'from-theirs', ...range],
         ['RESTORE', 'from-ours', '0', ours],
         [read, 'from-ours', ...range],
+        ...['from-theirs', 'from-ours'].map((copy) => ['XADD', copy, '5-5', 'a', 'b']),
         ['DEL', 'from-theirs', 'from-ours'],
       ])
     }

@@ -422,6 +422,7 @@ export class OperationRunner {
     if (isRead === writesCollection(value[valueStart] as number)) return this.#fail('INTERNAL')
     const commands = this.#commands
     const found = state.found
+    commands.nowMs = state.nowMs
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
     if (error !== null) return this.#fail(error)
     const { collection, count, effect, results } = commands

@@ -194,7 +194,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   // An unknown code is refused later, and an unknown condition is never met.
   operation.reset(reader.u8() as Op)
   const present = reader.u8()
-  operation.kind = Math.min(reader.u8(), ValueKind.SortedSet) as ValueKind
+  operation.kind = Math.min(reader.u8(), ValueKind.Stream) as ValueKind
   operation.flags = reader.u16()
   operation.condition = reader.u8() as Condition
   if ((present & HAS_EXPIRY) !== 0) {

@@ -24,6 +24,7 @@ const TYPES = tableOf(ValueKind, {
   Set: 'set',
   Hash: 'hash',
   SortedSet: 'zset',
+  Stream: 'stream',
 } as const)
 
 /** The types of Redis, and `json` for strings that were written as JSON. */

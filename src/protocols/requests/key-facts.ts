@@ -2,7 +2,7 @@
 import type { RemovalReason } from '../../model/removal-reason.ts'
 
 /** The types of Redis, and `json` for strings that were written as JSON. */
-export type ShownType = 'string' | 'json' | 'list' | 'set' | 'hash' | 'zset'
+export type ShownType = 'string' | 'json' | 'list' | 'set' | 'hash' | 'zset' | 'stream'
 
 export interface ListedKey {
   readonly key: string

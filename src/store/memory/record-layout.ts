@@ -4,8 +4,8 @@
  * Words of 32 bits after the first one of the block: 1 the last access, 2 the milliseconds of the
  * version (low), 3 its milliseconds (high 16 bits) and counter, 4 the length of the value and
  * flags, 5 the length of the key, two flags and the writer id. A temporary entry (one that expires,
- * or a tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
- * bytes of key and value follow.
+ * or a tombstone) has four more: the expiry (low, high with a flag) and its neighbours in the
+ * expiry wheel. The bytes of key and value follow.
  *
  * If the creation stamp is not the version, it follows in the next two words, and so does
  * `Entry.baseMs`. Tags come last: their
@@ -47,12 +47,13 @@ const TEMPORARY_BYTES = 16
 
 /** The kind of the value has three bits. */
 const KIND_BITS = 7
-/** Added to the kind of a string or a JSON value with tags. */
-const TAGGED = 6
 const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
-const NEEDS_TOMBSTONE_BIT = 32
+const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
+
+/** In the word `EXPIRY_HIGH`, above the time. */
+const NEEDS_TOMBSTONE_BIT = 1 << 29
 
 /** In the word `KEY`, above the length: the number of stamps that follow the value. */
 const STAMPS_SHIFT = 16
@@ -111,15 +112,16 @@ export class RecordLayout {
     words[at + MS_HIGH] = Math.floor(entry.ms / 2 ** 32) | (entry.counter << 16)
     words[at + VALUE] =
       (valueLength << LENGTH_SHIFT) |
-      (entry.tagsLength === 0 ? entry.kind : TAGGED + entry.kind) |
+      entry.kind |
+      (entry.tagsLength === 0 ? 0 : TAGGED_BIT) |
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
-      (temporary ? TEMPORARY_BIT : 0) |
-      (temporary && entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
+      (temporary ? TEMPORARY_BIT : 0)
     words[at + KEY] = keyLength | (writer << WRITER_SHIFT) | (stampsOf(entry) << STAMPS_SHIFT)
     let to = unit * UNIT_BYTES + HEADER_BYTES
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
-      words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
+      words[at + EXPIRY_HIGH] =
+        Math.floor(entry.expiresAtMs / 2 ** 32) | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
       to += TEMPORARY_BYTES
     }
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
@@ -158,8 +160,8 @@ export class RecordLayout {
       key >>> WRITER_SHIFT !== writer ||
       (hasValue && (key & STAMPS_BITS) !== stamps && !isCollection(entry.kind)) ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
-      ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
-      ((words[at + VALUE] as number) & TAGGED) === TAGGED ||
+      ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT | TAGGED_BIT)) !==
+        (expires ? TEMPORARY_BIT : 0) ||
       entry.tagsLength > 0 ||
       entry.tombstone
     )
@@ -169,13 +171,11 @@ export class RecordLayout {
     replaced.counter = high >>> 16
     words[at + MS_LOW] = entry.ms
     words[at + MS_HIGH] = Math.floor(entry.ms / 2 ** 32) | (entry.counter << 16)
-    const { kind } = entry
-    words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind
+    words[at + VALUE] = (valueLength << LENGTH_SHIFT) | entry.kind | (expires ? TEMPORARY_BIT : 0)
     if (expires) {
-      words[at + VALUE] =
-        (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
       words[at + EXPIRY_LOW] = entry.expiresAtMs
-      words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
+      words[at + EXPIRY_HIGH] =
+        Math.floor(entry.expiresAtMs / 2 ** 32) | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
     }
     words[at + KEY] = (key & ~STAMPS_BITS) | stamps
     if (stamps !== 0) putStamps(words, 4 * at + header + keyLength + valueLength, entry)
@@ -213,9 +213,12 @@ export class RecordLayout {
     const high = words[at + MS_HIGH] as number
     let keyStart = unit * UNIT_BYTES + HEADER_BYTES
     into.expiresAtMs = NEVER
+    into.needsTombstone = false
     if ((value & TEMPORARY_BIT) !== 0) {
+      const expiryHigh = words[at + EXPIRY_HIGH] as number
       keyStart += TEMPORARY_BYTES
-      into.expiresAtMs = (words[at + EXPIRY_HIGH] as number) * 2 ** 32 + (words[at + EXPIRY_LOW] as number)
+      into.expiresAtMs = (expiryHigh & ~NEEDS_TOMBSTONE_BIT) * 2 ** 32 + (words[at + EXPIRY_LOW] as number)
+      into.needsTombstone = (expiryHigh & NEEDS_TOMBSTONE_BIT) !== 0
     }
     const keyEnd = keyStart + (key & 0xffff)
     into.key = bytes
@@ -226,25 +229,23 @@ export class RecordLayout {
     into.valueEnd = keyEnd + (value >>> LENGTH_SHIFT)
     into.kind = (value & KIND_BITS) as ValueKind
     into.tombstone = (value & TOMBSTONE_BIT) !== 0
-    into.needsTombstone = (value & NEEDS_TOMBSTONE_BIT) !== 0
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> WRITER_SHIFT)
     into.createdMs = into.baseMs = AT_VERSION
     if ((key & STAMPS_BITS) !== 0) readStamps(words, (key & STAMPS_BITS) >>> STAMPS_SHIFT, into)
     into.tagsLength = 0
-    if ((value & TAGGED) === TAGGED) this.#readTags(words, into)
+    if ((value & TAGGED_BIT) !== 0) this.#readTags(words, into)
   }
 
   #readTags(words: Uint32Array, into: Entry): void {
     const at = wordAfter(into.valueEnd) + STAMP_WORDS * stampsOf(into)
     const sizes = words[at] as number
-    into.kind = (into.kind - TAGGED) as ValueKind
     into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
   }
 
   hasTags(address: number): boolean {
-    return (this.#word(address, VALUE) & TAGGED) === TAGGED
+    return (this.#word(address, VALUE) & TAGGED_BIT) !== 0
   }
 
   /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
@@ -329,14 +330,18 @@ export class RecordLayout {
 
   expiryOf(address: number): number {
     if (!this.isTemporary(address)) return NEVER
-    return this.#word(address, EXPIRY_HIGH) * 2 ** 32 + this.#word(address, EXPIRY_LOW)
+    return this.#expiry(address)
   }
 
   /** Tombstones do not expire. */
   isExpired(address: number, nowMs: number): boolean {
     const flags = this.#word(address, VALUE) & (TEMPORARY_BIT | TOMBSTONE_BIT)
     if (flags !== TEMPORARY_BIT) return false
-    return this.#word(address, EXPIRY_HIGH) * 2 ** 32 + this.#word(address, EXPIRY_LOW) <= nowMs
+    return this.#expiry(address) <= nowMs
+  }
+
+  #expiry(address: number): number {
+    return (this.#word(address, EXPIRY_HIGH) & ~NEEDS_TOMBSTONE_BIT) * 2 ** 32 + this.#word(address, EXPIRY_LOW)
   }
 
   isLive(address: number, nowMs: number): boolean {
@@ -351,8 +356,8 @@ export class RecordLayout {
    */
   lastsLongerThan(address: number, expiresAtMs: number): boolean {
     const flags = this.#word(address, VALUE)
-    if ((flags & TEMPORARY_BIT) === 0 || (flags & (TOMBSTONE_BIT | NEEDS_TOMBSTONE_BIT)) !== 0) return true
-    return this.expiryOf(address) > expiresAtMs
+    if ((flags & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== TEMPORARY_BIT) return true
+    return (this.#word(address, EXPIRY_HIGH) & NEEDS_TOMBSTONE_BIT) !== 0 || this.#expiry(address) > expiresAtMs
   }
 
   /** Compares a stored entry with another one, like `compareEntries`. */

@@ -79,10 +79,10 @@ withRedis('a dump.rdb has the same entries as the server that wrote it', async (
       ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
     ])
     const file = await redis.dump()
-    const keys = 2 * (VALUES.length - 2)
+    const keys = 2 * (VALUES.length - 2) + 1
     assert.equal(await imported.load(file, Date.now() + 1), [
       keys,
-      ['stream: not stored, because it is a stream', 'the library of functions f is not imported'],
+      ['stream: stored without its consumer groups: 1', 'the library of functions f is not imported'],
     ])
     await copied.load(await redis.lines())
     assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
@@ -125,25 +125,34 @@ test('a string that declares an exabyte is damaged, and the file is not read any
   )
 })
 
-test('types that Jackdaw does not have are skipped and named', async () => {
-  for (const [magic, value, name] of [
-    ['REDIS0011', '07810102030405060708020505017804000000000000000000', 'a value of a module'],
-    // Written by Redis 8.8: with ids of producers, and with a consumer group.
-    [
-      'REDIS0014',
-      '1b0110000001a2a69c566c0000000000000000c3293311330000001400030100010101816102000102200a05000181620204600a2015c00a0002600a0101ff0381000001a2a69c566c0281000001a2a69c566c0000000300406440640202703201046969643381000001a2a69c566c020870726f647563657202046969643181000001a2a69c566c00046969643281000001a2a69c566c010300',
-      'a stream',
-    ],
-    [
-      'REDIS0014',
-      '1b01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff020201010100000201016702010202000000000000000100000000000000016c569ca6a201000001000000000000000200000000000000016c569ca6a2010000010101636c569ca6a20100006c569ca6a20100000200000000000000010000000000000001000000000000000200000000000000010040644064000000',
-      'a stream',
-    ],
-  ] as const) {
-    const [entry, ...others] = (await read(fileOf(magic, value))) as DumpEntry[]
-    assert.equal([entry?.key.toString(), others], ['k', []], value)
-    assert.is(typeNameOf(entry?.value as Buffer), name)
+test('streams of Redis 8.8 are stored, with IDs of producers and with a consumer group', async () => {
+  const peer = await Peer.jackdaw()
+  try {
+    for (const [value, length, losses] of [
+      [
+        '1b0110000001a2a69c566c0000000000000000c3293311330000001400030100010101816102000102200a05000181620204600a2015c00a0002600a0101ff0381000001a2a69c566c0281000001a2a69c566c0000000300406440640202703201046969643381000001a2a69c566c020870726f647563657202046969643181000001a2a69c566c00046969643281000001a2a69c566c010300',
+        3,
+        [],
+      ],
+      [
+        '1b01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff020201010100000201016702010202000000000000000100000000000000016c569ca6a201000001000000000000000200000000000000016c569ca6a2010000010101636c569ca6a20100006c569ca6a20100000200000000000000010000000000000001000000000000000200000000000000010040644064000000',
+        2,
+        ['k: stored without its consumer groups: 1'],
+      ],
+    ] as const) {
+      assert.equal(await peer.load(fileOf('REDIS0014', value)), [1, losses])
+      assert.is(await peer.client().command(['XLEN', 'k']), length)
+    }
+  } finally {
+    await peer.close()
   }
+})
+
+test('types that Jackdaw does not have are skipped and named', async () => {
+  const module = fileOf('REDIS0011', '07810102030405060708020505017804000000000000000000')
+  const [entry, ...others] = (await read(module)) as DumpEntry[]
+  assert.equal([entry?.key.toString(), others], ['k', []])
+  assert.is(typeNameOf(entry?.value as Buffer), 'a value of a module')
   assert.match(
     String(await read(fileOf('REDIS0099', '63'))),
     'the RDB file has version 99 and a part of the unknown type 99',

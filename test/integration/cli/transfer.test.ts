@@ -137,9 +137,37 @@ withRedis('all types and databases are copied to Redis and back', async () => {
     const content = await contentOf(first.client())
     assert.equal(await redis.load(await first.lines()), [12, []])
     for (const database of [0, 2]) assert.is(await contentOf(redis.client(database)), content)
-    await redis.client().command(['XADD', 'stream', '*', 'a', 'b'])
-    assert.equal(await second.load(await redis.lines()), [12, ['stream: not stored, because it is a stream']])
+    assert.equal(await second.load(await redis.lines()), [12, []])
     for (const database of [0, 2]) assert.is(await contentOf(second.client(database)), content)
+  } finally {
+    for (const peer of [redis, first, second]) await peer.close()
+  }
+})
+
+withRedis('streams of any size keep their entries and their last ID, and lose their consumer groups', async () => {
+  const [redis, first, second] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
+  const keys = ['empty', 'grouped', 'long']
+  const streamsOf = (peer: Peer): Promise<unknown> =>
+    peer.client().pipeline(
+      keys.flatMap((key) => [
+        ['XADD', key, '40000-*', 'a', 'b'],
+        ['XRANGE', key, '-', '+'],
+      ]),
+    )
+  try {
+    await redis
+      .client()
+      .pipeline([
+        ['XADD', 'empty', 'MAXLEN', 0, '40000-7', 'a', 'b'],
+        ['XADD', 'grouped', '1-1', 'a', 'b'],
+        ['XGROUP', 'CREATE', 'grouped', 'group', 0],
+        ...Array.from({ length: 25_000 }, (_, i) => ['XADD', 'long', `${i + 1}-0`, 'number', i]),
+        ['XADD', 'long', '40000-3', 'a', 'b'],
+        ['XDEL', 'long', '40000-3'],
+      ])
+    assert.equal(await first.load(await redis.lines()), [3, ['grouped: stored without its consumer groups: 1']])
+    assert.equal(await second.load(await first.lines()), [3, []])
+    assert.ok(JSON.stringify(await streamsOf(second)) === JSON.stringify(await streamsOf(redis)))
   } finally {
     for (const peer of [redis, first, second]) await peer.close()
   }

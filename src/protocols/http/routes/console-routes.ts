@@ -108,7 +108,7 @@ const EXPLANATION_SCHEMA = {
       type: ['object', 'null'],
       required: ['type', 'bytes', 'memoryBytes', 'expiresInMs', 'writtenMs', 'writer', 'version', 'tags', 'idleMs'],
       properties: {
-        type: { type: 'string', enum: ['string', 'json', 'list', 'set', 'hash', 'zset'] },
+        type: { type: 'string', enum: ['string', 'json', 'list', 'set', 'hash', 'zset', 'stream'] },
         bytes: { type: 'integer' },
         memoryBytes: { type: 'integer' },
         expiresInMs: { type: ['integer', 'null'] },

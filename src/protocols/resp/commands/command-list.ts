@@ -11,6 +11,7 @@ import { SORT_COMMANDS } from './collections/sort.ts'
 import { SORTED_SET_COMMANDS } from './collections/sorted-set.ts'
 import { SORTED_SET_COMBINATION_COMMANDS } from './collections/sorted-set-combinations.ts'
 import { SORTED_SET_RANGE_COMMANDS } from './collections/sorted-set-range.ts'
+import { STREAM_COMMANDS } from './collections/stream.ts'
 import type { CommandRow } from './command.ts'
 import { DUMP_COMMANDS } from './dump/dump.ts'
 import { EXPORT_COMMAND } from './dump/export.ts'
@@ -38,6 +39,7 @@ export const COMMANDS: readonly CommandRow[] = [
   ...SORTED_SET_COMMANDS,
   ...SORTED_SET_RANGE_COMMANDS,
   ...SORTED_SET_COMBINATION_COMMANDS,
+  ...STREAM_COMMANDS,
   ...SORT_COMMANDS,
   ...ENTRY_COMMANDS,
   ...LEASE_COMMANDS,

@@ -10,6 +10,7 @@ import type { Category } from '../../../access/index.ts'
 import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { Entry } from '../../../model/entry.ts'
+import type { Done } from '../../../model/errors.ts'
 import type { ScriptCall, Session } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -21,6 +22,7 @@ export type CommandGroup =
   | 'list'
   | 'set'
   | 'sortedset'
+  | 'stream'
   | 'generic'
   | 'connection'
   | 'pubsub'
@@ -77,6 +79,8 @@ export interface CommandRow {
    * that are read.
    */
   readonly sorts?: true
+  /** For XREAD: the keys are the first half of the arguments after STREAMS. */
+  readonly readsStreams?: true
   /** Which arguments are channels: the first one, all, or all as patterns. */
   readonly channels?: 'first' | 'all' | 'patterns'
   readonly group: CommandGroup
@@ -158,10 +162,16 @@ export interface AtomicCommand {
    */
   readonly run: (args: Arguments, execute: Execute, reply: ReplyWriter, cache: Pick<Cache, 'cluster'>) => void
   /**
-   * For a command that blocks while its reply is null: how long at most. 0 for no limit. Throws
-   * `ReplyError`. In transactions and scripts, the command replies null at once.
+   * For a command that blocks while its reply is null: how long at most. 0 for no limit, and
+   * `undefined` if it does not block. Throws `ReplyError`. In transactions and scripts, the command
+   * replies null at once.
    */
-  readonly timeoutMs?: (args: Arguments) => number
+  readonly timeoutMs?: (args: Arguments) => number | undefined
+  /**
+   * For a command that blocks: replaces arguments that refer to the present, such as `$` of XREAD,
+   * so that all attempts mean the same.
+   */
+  readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
 }
 
 /** A command on the session or on the whole cache. */

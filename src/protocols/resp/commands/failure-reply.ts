@@ -33,6 +33,10 @@ export function failureText(error: ErrorCode, operation: Op): string {
       return 'ERR index out of range'
     case 'SCORE_NOT_A_NUMBER':
       return 'ERR resulting score is not a number (NaN)'
+    case 'STREAM_ID_TOO_SMALL':
+      return 'ERR The ID specified in XADD is equal or smaller than the target stream top item'
+    case 'STREAM_EXHAUSTED':
+      return 'ERR The stream has exhausted the last possible ID, unable to add more items'
     case 'SAME_KEY':
       return 'ERR source and destination objects are the same'
     case 'KEY_NOT_FOUND':

@@ -3,17 +3,25 @@ import { READS, WRITES } from '../../../access/index.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { type CommandRow, READS_BY_OPTION } from './command.ts'
 
-type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts'>
+type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
+
+/** XREAD has two options. The limit keeps the search for its keys short. */
+const MAX_STREAMS_AT = 9
 
 /**
  * The next argument after `i` that is a key, or 0 after the last one. `i` is 0 for the first key.
  * O(1).
  */
 export function keyAfter(
-  { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts }: Keys,
+  { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts, readsStreams }: Keys,
   args: Arguments,
   i: number,
 ): number {
+  if (readsStreams) {
+    const keysAt = firstStreamAt(args)
+    const next = Math.max(keysAt, i + 1)
+    return keysAt > 0 && 2 * next < keysAt + args.count ? next : 0
+  }
   if (sorts && i > 0) return i === 1 ? sortOption(args, 'STORE') : 0
   if (keyCountAt === undefined) {
     const next = i === 0 ? first : i + step
@@ -39,6 +47,12 @@ export function accessTo(
   const use = keyCountAt === undefined && i === end ? lastAccess : access
   if ((use & READS_BY_OPTION) === 0) return use
   return hasReadingOption(args) ? READS | WRITES : WRITES
+}
+
+/** The argument after STREAMS of XREAD, or 0. */
+export function firstStreamAt(args: Arguments): number {
+  for (let i = 1; i <= MAX_STREAMS_AT && i + 1 < args.count; i += 2) if (args.is(i, 'STREAMS')) return i + 1
+  return 0
 }
 
 /** The argument after the last occurrence of an option of SORT, or 0. */

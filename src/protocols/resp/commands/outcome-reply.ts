@@ -23,6 +23,8 @@ const IN_REDIS_WORDS: ReadonlySet<ErrorCode> = new Set([
   'HASH_NOT_NUMBER',
   'INDEX_OUT_OF_RANGE',
   'SCORE_NOT_A_NUMBER',
+  'STREAM_ID_TOO_SMALL',
+  'STREAM_EXHAUSTED',
 ])
 
 /** The text of Redis Cluster. */

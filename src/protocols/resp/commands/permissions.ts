@@ -15,6 +15,7 @@ const BY_GROUP: Partial<Readonly<Record<CommandGroup, Category>>> = {
   list: 'list',
   set: 'set',
   sortedset: 'sortedset',
+  stream: 'stream',
   generic: 'keyspace',
   search: 'keyspace',
   connection: 'connection',

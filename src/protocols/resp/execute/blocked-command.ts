@@ -4,6 +4,7 @@
  */
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Timer } from '../../../lib/clock.ts'
+import { CacheError } from '../../../model/errors.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
@@ -39,12 +40,18 @@ export class BlockedCommand {
     for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
     // Only a command that moves elements can fail because of another key than the one it waits for.
     const waitsForType = command.row.keys !== MOVED_KEYS
+    const pinned = pin(call)
     let isFirst = true
     const attempt = (): Promise<Attempt> =>
       new Promise<Attempt>((resolve, reject) => {
         const wasBlocked = !isFirst
         isFirst = false
-        const parts = partsOf(call, keys)
+        let parts: AtomicCall[] = []
+        const finish: AtomicDone = (...result) => {
+          this.#timer?.cancel()
+          resolve('done')
+          this.#done(...result)
+        }
         // The attempt must end, because the other clients of its keys wait for it.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
@@ -60,15 +67,20 @@ export class BlockedCommand {
             else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit')
             else if (wasBlocked && error?.code === 'TRY_AGAIN')
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
-            else {
-              this.#timer?.cancel()
-              resolve('done')
-              this.#done(...result)
-            }
+            else finish(...result)
           }
           atomic.run(part, barrier.around(tried))
         }
-        tryNext('nothing')
+        const begin = (fixed: AtomicCall | CacheError): void => {
+          if (fixed instanceof CacheError) {
+            finish(fixed, null)
+            return
+          }
+          parts = partsOf(fixed, keys)
+          // Readers wait for different entries, so one that finds nothing says nothing of others.
+          tryNext(command.writes ? 'nothing' : 'unfit')
+        }
+        pinned.then(begin).catch(reject)
       }).catch((error) => {
         session.barrier.fail(error)
         return 'unfit'
@@ -91,6 +103,18 @@ export class BlockedCommand {
       if (!isDone && !(await succeedsAtLast?.())) this.#done(null, [Buffer.from(reply)])
     })
   }
+}
+
+/** Begins at once, so that the command misses no change while it waits for its first attempt. */
+function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
+  const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
+  const { action } = command
+  return new Promise((resolve) => {
+    if (action.kind !== 'atomic' || action.pin === undefined) return resolve(call)
+    action.pin(args, call.session, (error, fixed) =>
+      resolve(error ?? { ...call, commands: [{ command, args: fixed, database }] }),
+    )
+  })
 }
 
 /**

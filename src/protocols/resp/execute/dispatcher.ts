@@ -62,7 +62,7 @@ export interface DispatcherContext extends PipelineContext {
   /** Limit for one reply, equal to the output limit of a connection. */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands
-  /** For commands that wait for lists and sorted sets. */
+  /** For commands that wait for changes of their keys. */
   readonly waiters: KeyWaiters
   /** Redirects cluster clients; `null` for standalone clients. */
   readonly redirects: ClusterRedirects | null

@@ -19,7 +19,7 @@ import type { PubSub } from './pubsub.ts'
 /** The name of the parameter. */
 export const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
-/** `A` stands for them. There are no streams (`t`) and no modules (`d`). */
+/** `A` stands for them. There are no modules (`d`). */
 const ALL = 'g$lshzxetd'
 /** In the order in which CONFIG GET returns them. */
 const FLAGS = `${ALL}nKE`

@@ -25,19 +25,11 @@ import { CommandWriter } from './command-writer.ts'
 
 const KEY_AT = 1
 /** The limit of Redis: 63 bits, including the present time. */
-const MAX_TIMEOUT_MS = 2 ** 63 - 2 ** 42
+export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
+const NO_ITEMS: readonly Buffer[] = []
 const strings = new StringReader()
 /** For all commands. They are encoded one by one. */
 export const commandWriter: CommandWriter = new CommandWriter()
-
-/** Prepares the command `code` on the key in argument 1, with all further arguments. */
-function prepareCommand(args: Arguments, operation: Operation, code: CommandCode): void {
-  let bytes = 0
-  for (let i = KEY_AT + 1; i < args.count; i++) bytes += stringBytes(args.length(i))
-  commandWriter.begin(code, bytes)
-  for (let i = KEY_AT + 1; i < args.count; i++) commandWriter.string(args.buffer, args.start(i), args.end(i))
-  commandWriter.end(on(operation, codeOf(code), args, KEY_AT))
-}
 
 /** Prepares the command `code` on the key in argument `i`. */
 export function prepareStrings(
@@ -47,11 +39,30 @@ export function prepareStrings(
   code: CommandCode,
   ...list: readonly (Buffer | number | bigint)[]
 ): Operation {
-  const items = list.map((item) => (Buffer.isBuffer(item) ? item : Buffer.from(String(item))))
-  const bytes = items.reduce((sum, { length }) => sum + stringBytes(length), 0)
+  return prepareList(args, operation, i, code, list)
+}
+
+/** Like `prepareStrings`. The arguments from `restAt` on follow the list. */
+export function prepareList(
+  args: Arguments,
+  operation: Operation,
+  i: number,
+  code: CommandCode,
+  list: readonly (Buffer | number | bigint)[],
+  restAt: number = args.count,
+): Operation {
+  const items = list.length === 0 ? NO_ITEMS : list.map(bytesOf)
+  let bytes = 0
+  for (const { length } of items) bytes += stringBytes(length)
+  for (let at = restAt; at < args.count; at++) bytes += stringBytes(args.length(at))
   commandWriter.begin(code, bytes)
   for (const item of items) commandWriter.string(item, 0, item.length)
+  for (let at = restAt; at < args.count; at++) commandWriter.string(args.buffer, args.start(at), args.end(at))
   return commandWriter.end(on(operation, codeOf(code), args, i))
+}
+
+function bytesOf(item: Buffer | number | bigint): Buffer {
+  return Buffer.isBuffer(item) ? item : Buffer.from(String(item))
 }
 
 /** Executes the command `code` on the key in argument `i`, as a part of an atomic command. */
@@ -114,7 +125,7 @@ export function collectionAction(
     kind: 'one',
     prepare: (args, operation) => {
       check?.(args)
-      prepareCommand(args, operation, code)
+      prepareList(args, operation, KEY_AT, code, NO_ITEMS, KEY_AT + 1)
     },
     writeReply,
   }

@@ -3,8 +3,8 @@
  *
  *     u8 type | value | u16 version, little-endian | u64 CRC-64 of everything before
  *
- * Written values have the plain types, which all versions of Redis since 4.0 can read. The types of
- * Redis 2.6 to 7.2 can be read, except for streams and modules.
+ * Written values have the plain types, which all versions of Redis since 4.0 can read, and streams
+ * since 5.0. The types of Redis 2.6 to 7.2 can be read, except for consumer groups and modules.
  */
 
 import {
@@ -13,18 +13,23 @@ import {
   createCollection,
   HashCommand,
   ListCommand,
+  lastIdOf,
   MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
+  StreamCommand,
+  StringReader,
   writeDouble,
   writeString,
 } from '../../../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../../lib/bytes.ts'
 import { tableOf } from '../../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../../model/entry.ts'
+import { streamId } from '../../../../model/stream-id.ts'
 import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../../rdb/crc64.ts'
-import { readLength, readString } from '../../../../rdb/strings.ts'
+import { readStream, STREAM_TYPES, writeStreamEnd, writeStreamNode } from '../../../../rdb/stream.ts'
+import { readLength, readString, writeLength, writeRdbString } from '../../../../rdb/strings.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 
 /**
@@ -35,6 +40,7 @@ import { ReplyError } from '../../wire/reply-error.ts'
 export const MAX_LOADED_ITEMS = 250_000
 
 const VERSION = 8
+const STREAM_VERSION = 9
 const CHECKSUM_BYTES = 8
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES
 
@@ -50,6 +56,7 @@ const TYPE_SET_INTSET = 11
 const TYPE_SORTED_SET_ZIPLIST = 12
 const TYPE_HASH_ZIPLIST = 13
 const TYPE_QUICKLIST = 14
+const TYPE_STREAM = 15
 const TYPE_HASH_LISTPACK = 16
 const TYPE_SORTED_SET_LISTPACK = 17
 const TYPE_QUICKLIST_2 = 18
@@ -58,10 +65,6 @@ const TYPE_SET_LISTPACK = 20
 /** The node of a `TYPE_QUICKLIST_2` is a single element. */
 const PLAIN_NODE = 1
 
-/** The highest two bits of a length. */
-const LENGTH_14 = 1
-const LENGTH_LONG = 2
-
 const WRITTEN_TYPES = tableOf(ValueKind, {
   String: TYPE_STRING,
   Json: TYPE_STRING,
@@ -69,21 +72,11 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
   Set: TYPE_SET,
   Hash: TYPE_HASH,
   SortedSet: TYPE_SORTED_SET,
+  Stream: TYPE_STREAM,
 })
 
 /** The largest part of `dumpInParts`, without the end of the value. */
 export const PART_BYTES: number = 16 * 1024
-
-function writeLength(writer: ByteWriter, length: number): void {
-  if (length < 2 ** 6) writer.u8(length)
-  else if (length < 2 ** 14) writer.u16((LENGTH_14 << 14) | length)
-  else writer.u8(LENGTH_LONG << 6).u32(length)
-}
-
-function writeBytes(writer: ByteWriter, bytes: Buffer, start: number, end: number): void {
-  writeLength(writer, end - start)
-  writer.raw(bytes, start, end)
-}
 
 /** Returns the value of an entry as DUMP does. O(n). */
 export function dumpValue(entry: Entry): Buffer {
@@ -106,20 +99,31 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
     }
     writer = newWriter().raw(rest)
   }
-  if (isCollection(kind)) {
+  if (kind === ValueKind.Stream) {
+    const stream = new Collection().open(value, valueStart, valueEnd)
+    const { items } = stream
+    const lastId = lastIdOf(stream)
+    writeLength(writer, stream.length - 1)
+    while (items.next()) {
+      const fields = new StringReader(value, items.valueStart, items.valueEnd).all()
+      writeStreamNode(writer, value.subarray(items.keyStart, items.keyEnd), fields)
+      if (writer.length >= PART_BYTES) yield* fullParts()
+    }
+    writeStreamEnd(writer, stream.length - 1, lastId)
+  } else if (isCollection(kind)) {
     const { buffer, items, length } = new Collection().open(value, valueStart, valueEnd)
     writeLength(writer, length)
     for (let more = items.first(); more; more = items.next()) {
-      writeBytes(writer, buffer, items.keyStart, items.keyEnd)
-      if (kind === ValueKind.Hash) writeBytes(writer, buffer, items.valueStart, items.valueEnd)
+      writeRdbString(writer, buffer, items.keyStart, items.keyEnd)
+      if (kind === ValueKind.Hash) writeRdbString(writer, buffer, items.valueStart, items.valueEnd)
       else if (kind === ValueKind.SortedSet) writer.raw(buffer, items.valueStart, items.valueEnd)
       if (writer.length >= PART_BYTES) yield* fullParts()
     }
   } else {
-    writeBytes(writer, value, valueStart, valueEnd)
+    writeRdbString(writer, value, valueStart, valueEnd)
     if (writer.length >= PART_BYTES) yield* fullParts()
   }
-  writer.u8(VERSION).u8(0)
+  writer.u8(kind === ValueKind.Stream ? STREAM_VERSION : VERSION).u8(0)
   yield writer.raw(sum.update(writer.view()).digest()).view()
 }
 
@@ -137,7 +141,7 @@ export interface LoadedValue {
 
 /**
  * Reads a dumped value, up to the largest collection. Throws `MalformedError`, and `ReplyError` for
- * too many items. O(n).
+ * too many items and for consumer groups. O(n).
  */
 export function loadValue(payload: Buffer): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
@@ -173,6 +177,7 @@ class ValueLoader {
 
   /** Returns the command that adds the items. */
   #readItems(type: number): CommandCode {
+    if (STREAM_TYPES.includes(type)) return this.#readStream(type)
     switch (type) {
       case TYPE_LIST:
         this.#strings(this.#length())
@@ -211,6 +216,24 @@ class ValueLoader {
         this.#readScored(type)
         return SortedSetCommand.Add
     }
+  }
+
+  #readStream(type: number): CommandCode {
+    const stream = readStream(this.reader, type, { allowBytes: this.#spend, allowItem: () => this.#countItem() })
+    const entries = new ByteWriter()
+    const fields = new ByteWriter()
+    let next = stream.next()
+    for (; !next.done; next = stream.next()) {
+      fields.reset()
+      for (const word of next.value.fields) writeString(fields, word)
+      writeString(entries, streamId(next.value.ms, next.value.sequence))
+      writeString(entries, fields.view())
+    }
+    const { last, groups } = next.value
+    if (groups > 0) throw new ReplyError('ERR Bad data format: Jackdaw does not support consumer groups')
+    writeString(this.#items, streamId(last.ms, last.sequence))
+    this.#items.raw(entries.view())
+    return StreamCommand.Create
   }
 
   /** Reads members and scores, after the options of `SortedSetCommand.Add`. */

@@ -58,7 +58,8 @@ const SINGLE: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     keys: probes(ONE_KEY),
     group: 'generic',
-    summary: 'Returns the type of the value: `string`, `list`, `set`, `zset`, `hash`, or `none` without a key.',
+    summary:
+      'Returns the type of the value: `string`, `list`, `set`, `zset`, `hash`, `stream`, or `none` without a key.',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',

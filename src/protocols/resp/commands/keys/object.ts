@@ -53,6 +53,7 @@ function replyFact(reply: ReplyWriter, fact: number | null, refusal: string): vo
 
 function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
   if (kind === ValueKind.List) return 'quicklist'
+  if (kind === ValueKind.Stream) return 'stream'
   if (isCollection(kind)) return collectionEncoding(collection.open(value, valueStart, valueEnd))
   if (parseInteger(value, valueStart, valueEnd) !== null) return 'int'
   return valueEnd - valueStart <= EMBEDDED_BYTES ? 'embstr' : 'raw'

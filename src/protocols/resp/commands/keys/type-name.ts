@@ -10,6 +10,7 @@ const NAMES = tableOf(ValueKind, {
   Set: 'set',
   Hash: 'hash',
   SortedSet: 'zset',
+  Stream: 'stream',
 })
 
 export function typeName(kind: ValueKind): string {

@@ -244,7 +244,8 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
   const inner = new Arguments()
   inner.reset(args.buffer)
   for (let i = 2; i < args.count; i++) inner.add(args.start(i), args.end(i))
-  if (each.keys[0] === 0 && each.keyCountAt === undefined) throw new ReplyError('ERR The command has no key arguments')
+  if (each.keys[0] === 0 && !each.flags.includes('movablekeys'))
+    throw new ReplyError('ERR The command has no key arguments')
   if (each.arity >= 0 ? count !== each.arity : count < -each.arity) {
     throw new ReplyError('ERR Invalid number of arguments specified for command')
   }

@@ -1,0 +1,19 @@
+/**
+ * The ID of an entry of a stream: milliseconds and a sequence number, with 64 bits each. It is
+ * stored big-endian, as in Redis, so IDs are compared as bytes.
+ */
+
+export const STREAM_ID_BYTES = 16
+export const MAX_ID_PART: bigint = 2n ** 64n - 1n
+
+/** Both parts must be from 0 to `MAX_ID_PART`. */
+export function streamId(ms: bigint, sequence: bigint): Buffer {
+  const id = Buffer.allocUnsafe(STREAM_ID_BYTES)
+  id.writeBigUInt64BE(sequence, id.writeBigUInt64BE(ms))
+  return id
+}
+
+/** The ID at `bytes[at]` as clients see it: `1700000000000-0`. */
+export function formatStreamId(bytes: Buffer, at: number = 0): string {
+  return `${bytes.readBigUInt64BE(at)}-${bytes.readBigUInt64BE(at + 8)}`
+}
