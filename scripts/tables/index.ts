@@ -118,6 +118,7 @@ type CommandRow = (typeof COMMANDS)[number]
 const COMMAND_GROUPS: Readonly<Record<CommandRow['group'], string>> = {
   string: 'String commands',
   bitmap: 'Bitmap commands',
+  hyperloglog: 'HyperLogLog commands',
   hash: 'Hash commands',
   list: 'List commands',
   set: 'Set commands',

@@ -19,7 +19,7 @@ const NAMES: ReadonlySet<string> = new Set([
     spublish ssubscribe stralgo sunsubscribe sync trimslots waitaof
     geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
     hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
-    pfadd pfcount pfdebug pfmerge pfselftest
+    pfdebug pfselftest
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
     xack xackdel xautoclaim xcfgset xclaim xdelex xpending xreadgroup xsetid
   `),

@@ -5,7 +5,6 @@
  *
  * A JSON value has `"kind": "json"`, and its text is the value. So numbers with many digits are not
  * rounded. A value of another type has `"kind": "dump"`: it is what DUMP returned, for RESTORE.
- * A HyperLogLog of Redis has `"kind": "hyperloglog"`, and is a string that only Redis can count.
  * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
  * A string or a JSON value can have an array of `"tags"`.
  *
@@ -30,16 +29,8 @@ export interface DumpEntry {
 /** The first line, or the last one with the number of entries. */
 export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
 
-const KINDS = ['string', 'json', 'dump', 'hyperloglog'] as const
+const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
-
-/** A HyperLogLog has a header of 16 bytes: this text, its encoding, and three unused bytes. */
-const HYPERLOGLOG = ['HYLL\0\0\0\0', 'HYLL\u0001\0\0\0']
-
-/** The kind of a value that is a string in Redis. */
-export function kindOfString(value: Buffer): DumpKind {
-  return value.length >= 16 && HYPERLOGLOG.includes(value.toString('latin1', 0, 8)) ? 'hyperloglog' : 'string'
-}
 
 /** Redis has times of 63 bits. Those after the year 287,000 become the latest exact number. */
 export function expiryOf(unixMs: number): number {
@@ -89,7 +80,7 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]
   if (keyBytes === null) return '"key" must be a string, or {"$base64": ...}'
   if (valueBytes === null) return '"value" must be a string, or {"$base64": ...}'
-  if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json", "dump" or "hyperloglog"'
+  if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json" or "dump"'
   if (expiresAtMs !== null && !(isCount(expiresAtMs) && expiresAtMs >= 1))
     return '"expiresAtMs" must be a whole number from 1'
   if (!isCount(database)) return '"database" must be a whole number from 0'

@@ -4,7 +4,7 @@
  */
 import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../client/index.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
-import { type DumpEntry, expiryOf, kindOfString } from './dump-line.ts'
+import { type DumpEntry, expiryOf } from './dump-line.ts'
 import type { Export, ExportPage } from './export-page.ts'
 import { isUnknownCommand } from './foreign-server.ts'
 import type { OnLoss } from './losses.ts'
@@ -124,7 +124,7 @@ async function readEntry({ client, database }: Source, key: Buffer, onLoss: OnLo
 async function readValue(client: JackdawClient, key: Buffer): Promise<Pick<DumpEntry, 'kind' | 'value'> | null> {
   try {
     const value = await client.get(key)
-    return value && { kind: kindOfString(value), value }
+    return value && { kind: 'string', value }
   } catch (error) {
     if (!(error instanceof ServerError && error.replyCode === 'WRONGTYPE')) throw error
   }

@@ -135,8 +135,6 @@ async function storeString(client: JackdawClient, entry: DumpEntry): Promise<Out
     await storeString(client, { ...entry, tags: [] })
     return { isStored: true, loss: 'stored without its tags, because the server has none' }
   }
-  if (kind === 'hyperloglog' && isUnknownCommand((await client.pipeline([['PFCOUNT']], { idempotent: true }))[0]))
-    return { isStored: true, loss: 'stored as a string that cannot be counted, because the server has no HyperLogLogs' }
   return STORED
 }
 

@@ -12,7 +12,7 @@ import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import { Crc64, crc64 } from '../rdb/crc64.ts'
 import { STREAM_TYPES } from '../rdb/stream.ts'
 import { readLength, readString, skipStringHead } from '../rdb/strings.ts'
-import { type DumpEntry, expiryOf, kindOfString } from './dump-line.ts'
+import { type DumpEntry, expiryOf } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
 import type { OnLoss } from './losses.ts'
 
@@ -118,7 +118,7 @@ class RdbFile {
     const common = { key, expiresAtMs: expiresAtMs === null ? null : expiryOf(expiresAtMs), database }
     if (type === STRING) {
       const text = readString(new ByteReader(value), () => {})
-      return { ...common, kind: kindOfString(text), value: text }
+      return { ...common, kind: 'string', value: text }
     }
     const dumped = Buffer.concat([Buffer.of(type), value, Buffer.of(this.#version, 0)])
     return { ...common, kind: 'dump', value: Buffer.concat([dumped, crc64(dumped)]) }

@@ -98,6 +98,7 @@ export const EventCode = codes('EventCode', {
   StreamAddAndTrim: 51,
   StreamTrim: 52,
   StreamDelete: 53,
+  HyperLogLogAdd: 54,
   /** The key is a prefix, and older entries of all keys with it were removed. */
   Invalidated: 127,
 })
@@ -164,6 +165,7 @@ const EVENTS = tableOf(EventCode, {
   StreamAddAndTrim: event('set', 'txadd', 'txtrim'),
   StreamTrim: event('set', 'txtrim'),
   StreamDelete: event('set', 'txdel'),
+  HyperLogLogAdd: event('set', '$pfadd'),
   Invalidated: undefined,
 })
 const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })

@@ -191,11 +191,9 @@ withRedis('a transfer names what the other server cannot have, and stores the re
     assert.equal(losses, ['the library of functions f is not exported'])
     assert.equal(await redis.load(lines), [3, []])
     const [stored, refused] = await jackdaw.load(`{"key":"far","value":"","database":16}\n${lines}`)
-    assert.equal([stored, refused.length], [3, 2])
-    assert.match(
-      refused.join('\n'),
-      /^far: not stored: ERR DB index.*\nvisitors: stored as a string that cannot be counted/,
-    )
+    assert.equal([stored, refused.length], [3, 1])
+    assert.match(refused[0] as string, /^far: not stored: ERR DB index/)
+    assert.is(await jackdaw.client().command(['PFCOUNT', 'visitors']), 1)
   } finally {
     for (const peer of [redis, jackdaw]) await peer.close()
   }

@@ -27,10 +27,12 @@ import { PUBSUB_COMMANDS } from './server/pubsub.ts'
 import { SCRIPTING_COMMANDS } from './server/scripting.ts'
 import { SERVER_COMMANDS } from './server/server.ts'
 import { TRANSACTION_COMMANDS } from './server/transactions.ts'
+import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglog.ts'
 import { STRING_COMMANDS } from './strings/string.ts'
 
 export const COMMANDS: readonly CommandRow[] = [
   ...STRING_COMMANDS,
+  ...HYPERLOGLOG_COMMANDS,
   ...HASH_COMMANDS,
   ...LIST_COMMANDS,
   ...LIST_MOVE_COMMANDS,

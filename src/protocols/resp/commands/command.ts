@@ -18,6 +18,7 @@ import type { ReplyWriter } from '../wire/reply-writer.ts'
 export type CommandGroup =
   | 'string'
   | 'bitmap'
+  | 'hyperloglog'
   | 'hash'
   | 'list'
   | 'set'

@@ -11,6 +11,7 @@ import { accessTo, keyAfter, keyPatternAt } from './key-positions.ts'
 const BY_GROUP: Partial<Readonly<Record<CommandGroup, Category>>> = {
   string: 'string',
   bitmap: 'bitmap',
+  hyperloglog: 'hyperloglog',
   hash: 'hash',
   list: 'list',
   set: 'set',

@@ -1,0 +1,193 @@
+/**
+ * HyperLogLog: estimates the number of different elements, with a standard error of 0.81 %. The
+ * format, the hash and the estimate are those of Redis (`hyperloglog.c`), so values can be copied
+ * between both servers, and give the same numbers.
+ *
+ *     value    "HYLL" | u8 0 for dense, 1 for sparse | 3 unused bytes | u64 estimate | registers
+ *     dense    16,384 registers of 6 bits, from the lowest bit of each byte on
+ *     sparse   runs of n + 1 registers: 00nnnnnn and 01nnnnnn nnnnnnnn are 0, 1vvvvvnn is v + 1
+ *
+ * The stored estimate is little-endian, and outdated if its highest bit is set. The estimator is
+ * that of O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
+ */
+import { MalformedError } from '../lib/bytes.ts'
+
+const MAGIC = 'HYLL'
+const ENCODING_AT = 4
+const DENSE = 0
+const SPARSE = 1
+const ESTIMATE_AT = 8
+const OUTDATED = 1n << 63n
+const HEADER_BYTES = 16
+
+const INDEX_BITS = 14
+const REGISTERS = 2 ** INDEX_BITS
+/** The bits of a hash that are not its index. */
+const RANK_BITS = 64 - INDEX_BITS
+const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8
+
+/** The default of `hll-sparse-max-bytes`. */
+const MAX_SPARSE_BYTES = 3000
+const MAX_SPARSE_VALUE = 32
+const MAX_VALUE_RUN = 4
+const MAX_SHORT_RUN = 64
+const LONG_ZEROS = 0x40
+const VALUES = 0x80
+
+/** Whether a string has the header of a HyperLogLog. Its registers may still be damaged. */
+export function isHyperLogLog(value: Buffer): boolean {
+  if (value.length < HEADER_BYTES || value.toString('latin1', 0, MAGIC.length) !== MAGIC) return false
+  return value[ENCODING_AT] === SPARSE || (value[ENCODING_AT] === DENSE && value.length === DENSE_BYTES)
+}
+
+/** The registers of one HyperLogLog, or of a union. They are dense, whatever the value is. */
+export class HyperLogLog {
+  /** With a further byte, so that each register can be read as two. */
+  readonly #dense = Buffer.alloc(DENSE_BYTES + 1)
+  #isEmpty = true
+  /** A value that was dense stays so. */
+  #maySparse = true
+
+  /** Adds all elements of a value that `isHyperLogLog` accepts. Throws `MalformedError`. */
+  merge(value: Buffer): void {
+    if (value[ENCODING_AT] === SPARSE) this.#mergeSparse(value)
+    else {
+      this.#maySparse = false
+      if (this.#isEmpty) value.copy(this.#dense)
+      else this.#mergeDense(value)
+    }
+    this.#isEmpty = false
+  }
+
+  /** Returns whether a register has changed. O(length of the element). */
+  add(element: Buffer): boolean {
+    const hash = murmurHash64A(element)
+    const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
+    this.#isEmpty = false
+    // One more than the number of zero bits at the end.
+    return this.#raise(Number(hash & BigInt(REGISTERS - 1)), (rest & -rest).toString(2).length)
+  }
+
+  estimate(): number {
+    const counts = new Uint32Array(64)
+    for (let i = 0; i < REGISTERS; i++) (counts[registerOf(this.#dense, i)] as number)++
+    let sum = REGISTERS * tau((REGISTERS - (counts[RANK_BITS + 1] as number)) / REGISTERS)
+    for (let rank = RANK_BITS; rank > 0; rank--) sum = (sum + (counts[rank] as number)) / 2
+    sum += REGISTERS * sigma((counts[0] as number) / REGISTERS)
+    return Math.round(((0.5 / Math.LN2) * REGISTERS * REGISTERS) / sum)
+  }
+
+  /** Returns the value, with an outdated estimate. It is valid until the next change. */
+  encode(): Buffer {
+    const sparse = this.#maySparse ? this.#sparse() : null
+    const value = sparse ?? this.#dense.subarray(0, DENSE_BYTES)
+    value.fill(0, 0, HEADER_BYTES).write(MAGIC, 'latin1')
+    value[ENCODING_AT] = sparse === null ? DENSE : SPARSE
+    value.writeBigUInt64LE(OUTDATED, ESTIMATE_AT)
+    return value
+  }
+
+  #raise(index: number, rank: number): boolean {
+    const dense = this.#dense
+    const old = registerOf(dense, index)
+    if (rank <= old) return false
+    const at = HEADER_BYTES + ((6 * index) >>> 3)
+    const flipped = (old ^ rank) << ((6 * index) & 7)
+    dense[at] = (dense[at] as number) ^ flipped
+    dense[at + 1] = (dense[at + 1] as number) ^ (flipped >>> 8)
+    return true
+  }
+
+  /** Three bytes have four registers. */
+  #mergeDense(value: Buffer): void {
+    const dense = this.#dense
+    for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
+      const [own, other] = [threeBytes(dense, at), threeBytes(value, at)]
+      let merged = 0
+      for (let mask = 63; mask < 1 << 24; mask <<= 6) merged |= Math.max(own & mask, other & mask)
+      dense[at] = merged
+      dense[at + 1] = merged >>> 8
+      dense[at + 2] = merged >>> 16
+    }
+  }
+
+  #mergeSparse(value: Buffer): void {
+    let index = 0
+    for (let at = HEADER_BYTES; at < value.length && index <= REGISTERS; at++) {
+      const run = value[at] as number
+      if (run < LONG_ZEROS) index += run + 1
+      else if (run < VALUES) index += ((run - LONG_ZEROS) << 8) + (value[++at] ?? REGISTERS) + 1
+      else
+        for (let left = run & 3; left >= 0; left--, index++)
+          if (index < REGISTERS) this.#raise(index, ((run >>> 2) & 31) + 1)
+    }
+    if (index !== REGISTERS) throw new MalformedError('a HyperLogLog has the wrong number of registers')
+  }
+
+  /** `null` if the registers do not fit into this form. */
+  #sparse(): Buffer | null {
+    const value = Buffer.allocUnsafe(MAX_SPARSE_BYTES + 2)
+    let at = HEADER_BYTES
+    for (let index = 0, run = 1; index < REGISTERS; index += run) {
+      const rank = registerOf(this.#dense, index)
+      const most = Math.min(REGISTERS - index, rank === 0 ? REGISTERS : MAX_VALUE_RUN)
+      for (run = 1; run < most && registerOf(this.#dense, index + run) === rank; ) run++
+      if (rank > 0) value[at++] = VALUES | ((rank - 1) << 2) | (run - 1)
+      else if (run <= MAX_SHORT_RUN) value[at++] = run - 1
+      else at = value.writeUInt16BE((LONG_ZEROS << 8) | (run - 1), at)
+      if (rank > MAX_SPARSE_VALUE || at > MAX_SPARSE_BYTES) return null
+    }
+    return value.subarray(0, at)
+  }
+}
+
+function threeBytes(bytes: Buffer, at: number): number {
+  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
+}
+
+function registerOf(dense: Buffer, index: number): number {
+  const at = HEADER_BYTES + ((6 * index) >>> 3)
+  return (((dense[at] as number) | ((dense[at + 1] as number) << 8)) >>> ((6 * index) & 7)) & 63
+}
+
+/** The series for registers that are still 0. `x` is their share. */
+function sigma(x: number): number {
+  if (x === 1) return Number.POSITIVE_INFINITY
+  let sum = x
+  for (let power = x * x, weight = 1; sum + power * weight !== sum; power *= power, weight *= 2) sum += power * weight
+  return sum
+}
+
+/** The series for registers with the highest rank. `x` is the share of the others. */
+function tau(x: number): number {
+  if (x === 0 || x === 1) return 0
+  let sum = 1 - x
+  for (let root = Math.sqrt(x), weight = 0.5; ; root = Math.sqrt(root), weight /= 2) {
+    const next = sum - (1 - root) ** 2 * weight
+    if (next === sum) return sum / 3
+    sum = next
+  }
+}
+
+const MURMUR_FACTOR = 0xc6a4a7935bd1e995n
+const MURMUR_SEED = 0xadc83b19n
+
+/** MurmurHash64A by Austin Appleby, with the seed of Redis. */
+function murmurHash64A(bytes: Buffer): bigint {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const wholeEnd = bytes.length & ~7
+  let hash = MURMUR_SEED ^ multiplied(BigInt(bytes.length))
+  for (let at = 0; at < wholeEnd; at += 8)
+    hash = multiplied(hash ^ multiplied(folded(multiplied(view.getBigUint64(at, true)))))
+  for (let at = wholeEnd; at < bytes.length; at++) hash ^= BigInt(bytes[at] as number) << BigInt(8 * (at - wholeEnd))
+  if (wholeEnd < bytes.length) hash = multiplied(hash)
+  return folded(multiplied(folded(hash)))
+}
+
+function multiplied(value: bigint): bigint {
+  return BigInt.asUintN(64, value * MURMUR_FACTOR)
+}
+
+function folded(value: bigint): bigint {
+  return BigInt.asUintN(64, value ^ (value >> 47n))
+}
