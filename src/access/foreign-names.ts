@@ -16,7 +16,7 @@ const NAMES: ReadonlySet<string> = new Set([
   ...words(`
     @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
     clusterscan delex digest failover fcall fcall_ro migrate msetex psync replconf restore-asking sflush slaveof
-    spublish ssubscribe stralgo sunsubscribe sync trimslots waitaof
+    stralgo sync trimslots waitaof
     geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
     hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
     pfdebug pfselftest
@@ -36,7 +36,6 @@ const NAMES: ReadonlySet<string> = new Set([
   ...subcommands('hotkeys', 'get help reset start stop'),
   ...subcommands('latency', 'doctor graph'),
   ...subcommands('module', 'help list load loadex unload'),
-  ...subcommands('pubsub', 'shardchannels shardnumsub'),
   ...subcommands('script', 'debug show'),
   ...subcommands('xgroup', 'create createconsumer delconsumer destroy help setid'),
   ...subcommands('xinfo', 'consumers groups help stream'),

@@ -90,3 +90,12 @@ export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) 
   }
   return { write: layout.write, read }
 }
+
+/** One of up to 256 values, as its position in the list. */
+export function oneOf<T>(values: readonly T[]): Layout<T> {
+  const position = checked(u8, 'a choice', (at) => at < values.length)
+  return {
+    write: (writer, value) => writer.u8(values.indexOf(value)),
+    read: (reader) => values[position.read(reader)] as T,
+  }
+}

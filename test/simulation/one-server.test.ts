@@ -11,7 +11,14 @@ const test = suite('simulation: one server')
 
 const EVENTS = 'notify-keyspace-events'
 const NAMES = ['a', 'b', 'news.1', 'news.2', 'news.*', '*']
-const REPORTS = [`PUBSUB NUMSUB ${NAMES.join(' ')} a`, 'PUBSUB NUMPAT', 'PUBSUB CHANNELS', 'PUBSUB CHANNELS news.?']
+const REPORTS = [
+  `PUBSUB NUMSUB ${NAMES.join(' ')} a`,
+  'PUBSUB NUMPAT',
+  'PUBSUB CHANNELS',
+  'PUBSUB CHANNELS news.?',
+  `PUBSUB SHARDNUMSUB ${NAMES.join(' ')}`,
+  'PUBSUB SHARDCHANNELS',
+]
 
 const scenes: SimulatedResp[] = []
 function start(...options: ConstructorParameters<typeof SimulatedResp>): SimulatedResp {
@@ -46,7 +53,15 @@ test('after random subscriptions and writes, PUBSUB and INFO keyspace are those 
     const subscribers: Say[][] = []
     for (let i = 0; i < 6; i++) subscribers.push(await connect())
     for (let step = 0; step < 40; step++) {
-      const verb = pick(random, ['SUBSCRIBE', 'SUBSCRIBE', 'PSUBSCRIBE', 'UNSUBSCRIBE', 'PUNSUBSCRIBE'])
+      const verb = pick(random, [
+        'SUBSCRIBE',
+        'SUBSCRIBE',
+        'PSUBSCRIBE',
+        'UNSUBSCRIBE',
+        'PUNSUBSCRIBE',
+        'SSUBSCRIBE',
+        'SUNSUBSCRIBE',
+      ])
       const [name, key] = [pick(random, NAMES), `k${randomBelow(random, 8)}`]
       for (const say of pick(random, subscribers)) await say(`${verb} ${name}`)
       const [ours, single] = (await connect()) as [Say, Say]
@@ -73,6 +88,18 @@ test('on the cluster port, each member reports its own subscribers and the keys 
     sums.expires += Number(expires)
   }
   assert.equal(sums, { keys: 60, expires: 20 })
+})
+
+test('SPUBLISH reaches the subscribers of all members, also from a script', async () => {
+  const scene = start({ nodes: 3, seed: 1 })
+  const subscribers = [await scene.connect('jackdaw-1'), await scene.connect('jackdaw-2', 'cluster')]
+  for (const subscriber of subscribers) await subscriber('SSUBSCRIBE c')
+  const say = await scene.connect('jackdaw-0')
+  assert.equal([await say('PUBLISH c no'), await say('SPUBLISH c one')], [':0', ':2'])
+  await say(`EVAL return(redis.call('SPUBLISH','c','two')) 1 k`)
+  await scene.advance(100)
+  for (const subscriber of subscribers)
+    for (const text of ['one', 'two']) assert.is(await subscriber('PING'), `*3 $8 smessage $1 c $3 ${text}`)
 })
 
 test('CHANNELS hides the keys that the user may not read, also those of other members', async () => {

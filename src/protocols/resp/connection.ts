@@ -22,7 +22,7 @@ import { WaitingInput } from '../connections/waiting-input.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
-import type { Receiver } from './session/pubsub.ts'
+import type { ChannelKind, Receiver } from './session/pubsub.ts'
 import { type RespServerState, Session, type SessionControl } from './session/session.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
 import type { ReplySink, ReplyWriter } from './wire/reply-writer.ts'
@@ -247,10 +247,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.session.user?.mayRead(key) === true
   }
 
-  message(channel: Buffer, message: Buffer): void {
+  message(channel: Buffer, message: Buffer, kind: ChannelKind): void {
     this.#pushMessage(message.length, (reply) => {
       reply.push(3)
-      reply.bulk(MESSAGE)
+      reply.bulk(kind === 'shard' ? SHARD_MESSAGE : MESSAGE)
       reply.bulk(channel)
       reply.bulk(message)
     })
@@ -651,6 +651,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     trace.removeMonitor(this.session)
     tracking.turnOff(this.session)
     for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)
+    for (const channel of this.session.shardChannels) pubsub.unsubscribe(channel, this, 'shard')
     for (const pattern of this.session.patterns) pubsub.unsubscribePattern(pattern, this)
   }
 }
@@ -658,4 +659,5 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 /** As in Redis, when a replica can no longer serve the client. */
 const FORCED = 'UNBLOCKED force unblock from blocking operation, the connection is closed by the server'
 const MESSAGE = Buffer.from('message')
+const SHARD_MESSAGE = Buffer.from('smessage')
 const PATTERN_MESSAGE = Buffer.from('pmessage')

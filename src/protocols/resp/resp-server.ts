@@ -51,7 +51,7 @@ import { CommandTrace } from './session/command-trace.ts'
 import { ErrorStats } from './session/error-stats.ts'
 import { KeyTracking } from './session/key-tracking.ts'
 import { KeyspaceEvents } from './session/keyspace-events.ts'
-import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
+import { MEMBER_CHANNEL, PubSub, SHARD_CHANNEL } from './session/pubsub.ts'
 import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
 import { SubscriptionReports } from './session/subscription-reports.ts'
 import { ReplyWriter } from './wire/reply-writer.ts'
@@ -200,6 +200,7 @@ export class RespServer {
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
     this.#unsubscribe = options.cache.cluster.subscribe((channel, message) => {
+      if (channel.equals(SHARD_CHANNEL)) return this.#pubsub.deliverToShard(message)
       if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
       this.#scripts.receive(message)
       return 0
@@ -439,7 +440,8 @@ export class RespServer {
       cluster,
       uptimeMs: clock.now() - this.#startedMs,
       maxClients: this.#limits.maxClients,
-      channels: this.#pubsub.channelCount,
+      channels: this.#pubsub.channelCount('channel'),
+      shardChannels: this.#pubsub.channelCount('shard'),
       patterns: this.#pubsub.patternCount,
       tracking: this.#tracking,
       blockedClients: sessions.filter(({ control }) => control.blocked).length,

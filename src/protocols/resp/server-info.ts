@@ -18,6 +18,7 @@ export interface ServerFacts {
   readonly uptimeMs: number
   readonly maxClients: number
   readonly channels: number
+  readonly shardChannels: number
   readonly patterns: number
   readonly tracking: KeyTracking
   readonly blockedClients: number
@@ -134,6 +135,7 @@ function counted({
   stats,
   reset,
   channels,
+  shardChannels,
   patterns,
   tracking,
   rates,
@@ -157,6 +159,7 @@ function counted({
         ['total_error_replies', errors.total],
         ['pubsub_channels', channels],
         ['pubsub_patterns', patterns],
+        ['pubsubshard_channels', shardChannels],
         ['tracking_total_keys', tracking.keys],
         ['tracking_total_items', tracking.items],
         ['tracking_total_prefixes', tracking.prefixes],

@@ -74,7 +74,7 @@ test('TOP shows keys, so it is only for users who may read all of them', async (
 test('clients cannot publish to the channel that carries scripts between members', async () => {
   const { client } = await start({ access: accessWith('user default on nopass &* +publish') })
   const one = await client()
-  await one.ask('PUBLISH "\\x00scripts" F', '-ERR this channel is reserved for scripts\r\n')
+  await one.ask('PUBLISH "\\x00scripts" F', '-ERR this channel is reserved for messages between members\r\n')
   await one.ask('PUBLISH scripts F', ':0\r\n')
 })
 

@@ -24,6 +24,8 @@ export class ResolvedCommand {
   /** Includes the name of the container. */
   readonly arity: number
   readonly writes: boolean
+  /** PUBLISH and SPUBLISH. They count as writes for CLIENT PAUSE and for read-only scripts. */
+  readonly publishes: boolean
   /** CLIENT TRACKING remembers its keys. The commands of a script are asked themselves. */
   readonly reads: boolean
   /** `CommandBatch` can contain it. */
@@ -41,6 +43,7 @@ export class ResolvedCommand {
     this.action = row.action
     this.arity = row.arity
     this.writes = row.flags.includes('write')
+    this.publishes = row.channels === 'first'
     this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
     this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1
     this.isCheap = row.action.kind === 'one' && (!this.writes || row.group === 'string')

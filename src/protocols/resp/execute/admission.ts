@@ -22,6 +22,8 @@ const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set([
   'psubscribe',
   'unsubscribe',
   'punsubscribe',
+  'ssubscribe',
+  'sunsubscribe',
   'ping',
   'quit',
   'reset',

@@ -422,7 +422,7 @@ export class Dispatcher {
 
   #mayWrite(command: ResolvedCommand): boolean {
     if (command.name === 'exec') return this.#queue?.writes ?? false
-    return command.writes || command.name === 'publish'
+    return command.writes || command.publishes
   }
 
   #repliesOff(): boolean {

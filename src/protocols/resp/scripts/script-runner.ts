@@ -312,7 +312,7 @@ export class ScriptRunner implements Scripts {
     })
     if (result !== null) return result
     // The message is on its way, and the number of its receivers is not known yet.
-    if (args.is(0, 'PUBLISH')) return Buffer.from(':0\r\n')
+    if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
     return errorReply('ERR This Redis command waits for other members and is not allowed from script with keys')
   }
 
@@ -335,7 +335,7 @@ export class ScriptRunner implements Scripts {
         throw new ReplyError('ERR This Redis command is not allowed from script')
       refuseDenied(session, command, args)
       rememberKeys(session, command, args)
-      if (readOnly && (command.writes || command.name === 'publish'))
+      if (readOnly && (command.writes || command.publishes))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.

@@ -26,7 +26,7 @@ export function clientLine(session: Session): string {
     ['db', session.database],
     ['sub', session.channels.size],
     ['psub', session.patterns.size],
-    ['ssub', 0],
+    ['ssub', session.shardChannels.size],
     ['multi', control.inTransaction ? control.queued : -1],
     ['qbuf', control.inputBytes],
     ['qbuf-free', 0],

@@ -2,7 +2,8 @@
  * PubSub: the subscriptions of this member's clients.
  *
  * Names are bytes, stored as latin1 strings. A message costs one lookup for its channel and one
- * match for each pattern.
+ * match for each pattern. Shard channels (SSUBSCRIBE) are names of their own, which no pattern
+ * matches. Their messages also reach all members, so a subscriber is not bound to a slot.
  *
  * A message for many receivers is delivered in time slices, and later messages wait behind it. So
  * each receiver gets all messages in the order in which they were published. A client that
@@ -10,6 +11,7 @@
  * `MAX_WAITING_BYTES` wait, each further message first delivers the oldest ones, which slows down
  * publishers to the pace of delivery.
  */
+import { ByteReader } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
@@ -19,6 +21,8 @@ import { TimeSlice } from '../../../lib/time-slice.ts'
  * Clients cannot use it.
  */
 export const MEMBER_CHANNEL: Buffer = Buffer.from('\0scripts')
+/** Between members, a message to a shard channel is one to this channel: block name | message. */
+export const SHARD_CHANNEL: Buffer = Buffer.from('\0shard')
 /** The channels of keyspace notifications begin with it. */
 const KEY_EVENTS = '__key'
 
@@ -31,9 +35,13 @@ const SMALL_BYTES = 4096
 const RECEIVER_BYTES = 8
 const MAX_WAITING_BYTES = 16 * 1024 * 1024
 
+/** What a receiver has subscribed to: a pattern, or a channel of one of both kinds. */
+type Via = Buffer | ChannelKind
+export type ChannelKind = 'channel' | 'shard'
+
 /** A message that is being delivered to those who were subscribed when it was published. */
 interface Delivery {
-  readonly pattern: Buffer | null
+  readonly via: Via
   readonly channel: Buffer
   readonly message: Buffer
   readonly key: Buffer | null
@@ -51,7 +59,7 @@ interface Delivery {
 export interface Receiver {
   /** Whether the user of the receiver may read the key now. */
   mayRead(key: Buffer): boolean
-  message(channel: Buffer, message: Buffer): void
+  message(channel: Buffer, message: Buffer, kind: ChannelKind): void
   patternMessage(pattern: Buffer, channel: Buffer, message: Buffer): void
 }
 
@@ -61,7 +69,7 @@ interface Pattern {
 }
 
 export class PubSub {
-  readonly #channels = new Map<string, Set<Receiver>>()
+  readonly #channels = { channel: new Map<string, Set<Receiver>>(), shard: new Map<string, Set<Receiver>>() }
   readonly #patterns = new Map<string, Pattern>()
   readonly #clock: Clock
   readonly #turn: TimeSlice
@@ -76,8 +84,8 @@ export class PubSub {
     this.#turn = new TimeSlice(clock)
   }
 
-  get channelCount(): number {
-    return this.#channels.size
+  channelCount(kind: ChannelKind): number {
+    return this.#channels[kind].size
   }
 
   get patternCount(): number {
@@ -89,31 +97,27 @@ export class PubSub {
     return this.#keyEventNames > 0
   }
 
-  channels(): Iterable<string> {
-    return this.#channels.keys()
+  names(kind: ChannelKind | 'pattern'): Iterable<string> {
+    return (kind === 'pattern' ? this.#patterns : this.#channels[kind]).keys()
   }
 
-  patterns(): Iterable<string> {
-    return this.#patterns.keys()
+  subscribers(channel: string, kind: ChannelKind): number {
+    return this.#channels[kind].get(channel)?.size ?? 0
   }
 
-  subscribers(channel: string): number {
-    return this.#channels.get(channel)?.size ?? 0
-  }
-
-  subscribe(channel: string, receiver: Receiver): void {
-    const receivers = this.#channels.get(channel)
+  subscribe(channel: string, receiver: Receiver, kind: ChannelKind = 'channel'): void {
+    const receivers = this.#channels[kind].get(channel)
     if (receivers === undefined) {
-      this.#channels.set(channel, new Set([receiver]))
-      if (channel.startsWith(KEY_EVENTS)) this.#keyEventNames++
+      this.#channels[kind].set(channel, new Set([receiver]))
+      if (kind === 'channel' && channel.startsWith(KEY_EVENTS)) this.#keyEventNames++
     } else receivers.add(receiver)
   }
 
-  unsubscribe(channel: string, receiver: Receiver): void {
-    const receivers = this.#channels.get(channel)
+  unsubscribe(channel: string, receiver: Receiver, kind: ChannelKind = 'channel'): void {
+    const receivers = this.#channels[kind].get(channel)
     if (!receivers?.delete(receiver) || receivers.size > 0) return
-    this.#channels.delete(channel)
-    if (channel.startsWith(KEY_EVENTS)) this.#keyEventNames--
+    this.#channels[kind].delete(channel)
+    if (kind === 'channel' && channel.startsWith(KEY_EVENTS)) this.#keyEventNames--
   }
 
   subscribePattern(pattern: string, receiver: Receiver): void {
@@ -138,8 +142,8 @@ export class PubSub {
    * A message about a `key` reaches only those who may read the key. The key must not change.
    */
   deliver(channel: Buffer, message: Buffer, key: Buffer | null = null): number {
-    const channelReceivers = this.#channels.get(channel.toString('latin1'))
-    let delivered = channelReceivers === undefined ? 0 : this.#begin(null, channel, message, key, channelReceivers)
+    const channelReceivers = this.#channels.channel.get(channel.toString('latin1'))
+    let delivered = channelReceivers === undefined ? 0 : this.#begin('channel', channel, message, key, channelReceivers)
     for (const { bytes, receivers } of this.#patterns.values()) {
       if (matchesGlob(bytes, channel)) delivered += this.#begin(bytes, channel, message, key, receivers)
     }
@@ -147,20 +151,25 @@ export class PubSub {
     return delivered
   }
 
-  #begin(
-    pattern: Buffer | null,
-    channel: Buffer,
-    message: Buffer,
-    key: Buffer | null,
-    listening: ReadonlySet<Receiver>,
-  ): number {
+  /** Like `deliver`, for a message on `SHARD_CHANNEL`. */
+  deliverToShard(both: Buffer): number {
+    const reader = new ByteReader(both)
+    const channel = reader.block()
+    const receivers = this.#channels.shard.get(channel.toString('latin1'))
+    const delivered =
+      receivers === undefined ? 0 : this.#begin('shard', channel, both.subarray(reader.at), null, receivers)
+    this.deliveredTotal += delivered
+    return delivered
+  }
+
+  #begin(via: Via, channel: Buffer, message: Buffer, key: Buffer | null, listening: ReadonlySet<Receiver>): number {
     if (this.#waiting.length === 0 && listening.size <= (message.length <= SMALL_BYTES ? FEW_RECEIVERS : 1)) {
-      for (const receiver of listening) hand(receiver, pattern, channel, message, key)
+      for (const receiver of listening) hand(receiver, via, channel, message, key)
       return listening.size
     }
     const receivers = [...listening]
     this.#waiting.push({
-      pattern,
+      via,
       channel: Buffer.from(channel),
       message: Buffer.from(message),
       key,
@@ -214,18 +223,18 @@ function mayMatchKeyEvents(pattern: string): boolean {
  * none.
  */
 function handNext(delivery: Delivery): boolean {
-  const { pattern, channel, message, key, receivers, listening } = delivery
+  const { via, channel, message, key, receivers, listening } = delivery
   while (delivery.next < receivers.length) {
     const receiver = receivers[delivery.next++] as Receiver
     if (!listening.has(receiver)) continue
-    hand(receiver, pattern, channel, message, key)
+    hand(receiver, via, channel, message, key)
     return true
   }
   return false
 }
 
-function hand(receiver: Receiver, pattern: Buffer | null, channel: Buffer, message: Buffer, key: Buffer | null): void {
+function hand(receiver: Receiver, via: Via, channel: Buffer, message: Buffer, key: Buffer | null): void {
   if (key !== null && !receiver.mayRead(key)) return
-  if (pattern === null) receiver.message(channel, message)
-  else receiver.patternMessage(pattern, channel, message)
+  if (typeof via === 'string') receiver.message(channel, message, via)
+  else receiver.patternMessage(via, channel, message)
 }

@@ -260,6 +260,7 @@ export class Session implements Requester {
   tracking: TrackedClient | null = null
   /** Subscribed channels and patterns, as latin1 strings. */
   readonly channels = new Set<string>()
+  readonly shardChannels = new Set<string>()
   readonly patterns = new Set<string>()
   /** For the callbacks of commands. */
   readonly barrier = new FaultBarrier((error) => this.control.fail(error))
@@ -336,7 +337,7 @@ export class Session implements Requester {
     if (user === null) return !this.loggedIn && this.subscriptions === 0 && !trace.isMonitor(this)
     const bytes = (name: string): Buffer => Buffer.from(name, 'latin1')
     return (
-      [...this.channels].every((channel) => user.mayUseChannel(bytes(channel))) &&
+      [...this.channels, ...this.shardChannels].every((channel) => user.mayUseChannel(bytes(channel))) &&
       [...this.patterns].every((pattern) => user.mayUsePattern(bytes(pattern))) &&
       (!trace.isMonitor(this) || user.mayRun('monitor'))
     )
@@ -377,6 +378,6 @@ export class Session implements Requester {
   }
 
   get subscriptions(): number {
-    return this.channels.size + this.patterns.size
+    return this.channels.size + this.shardChannels.size + this.patterns.size
   }
 }

@@ -9,32 +9,36 @@ import type { Cluster, MemberCall } from '../../../cache/cache.ts'
 import { ByteReader, ByteWriter } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
-import { block, bool, list, nullable, rest, struct, u32 } from '../../../lib/layout.ts'
+import { block, list, nullable, oneOf, rest, struct, u32 } from '../../../lib/layout.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
 import { CallKind } from '../../../model/call-kind.ts'
 import { CacheError, type Done, mapDone } from '../../../model/errors.ts'
-import type { PubSub } from './pubsub.ts'
+import type { ChannelKind, PubSub } from './pubsub.ts'
 
 /** Limit for the names that one member reports. */
 const MAX_REPORT_BYTES = 16 * 1024 * 1024
 
 export interface NameQuery {
-  /** The patterns of PSUBSCRIBE instead of channels. */
-  readonly ofPatterns: boolean
+  readonly kind: ChannelKind | 'pattern'
   /** Only names that match this. */
   readonly matching: Buffer | null
 }
 
+interface CountQuery {
+  readonly kind: ChannelKind
+  readonly channels: readonly Buffer[]
+}
+
 /** The number of subscribers of each channel. */
-const SUBSCRIBERS: MemberCall<readonly Buffer[], readonly number[]> = {
+const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
   kind: CallKind.Subscribers,
-  request: list(u32, block),
+  request: struct({ kind: oneOf(['channel', 'shard'] as const), channels: list(u32, block) }),
   response: list(u32, u32),
 }
 /** The names with subscribers, as blocks. `null` if they are over the limit. */
 const NAMES: MemberCall<NameQuery, Buffer | null> = {
   kind: CallKind.SubscribedNames,
-  request: struct({ ofPatterns: bool, matching: nullable(block) }),
+  request: struct({ kind: oneOf(['channel', 'shard', 'pattern'] as const), matching: nullable(block) }),
   response: nullable(rest),
 }
 
@@ -47,24 +51,24 @@ export class SubscriptionReports {
   constructor(cluster: Members, pubsub: PubSub, clock: Clock) {
     this.#cluster = cluster
     this.#pubsub = pubsub
-    cluster.answer(SUBSCRIBERS, (channels, respond) => respond(this.#subscribersHere(channels)))
+    cluster.answer(SUBSCRIBERS, (query, respond) => respond(this.#subscribersHere(query)))
     cluster.answer(NAMES, (query, respond) => {
       const names = new ByteWriter()
       const add = (name: string): boolean => {
         if (matches(query, name)) names.block(Buffer.from(name, 'latin1'))
         return names.length <= MAX_REPORT_BYTES
       }
-      forEachInSlices(clock, this.#namesHere(query), add, () =>
+      forEachInSlices(clock, this.#pubsub.names(query.kind), add, () =>
         respond(names.length <= MAX_REPORT_BYTES ? names.view() : null),
       )
     })
   }
 
   /** The number of subscribers of each channel. `members`: the others to ask. */
-  subscribers(channels: readonly Buffer[], members: readonly string[], done: Done<readonly number[]>): void {
+  subscribers(query: CountQuery, members: readonly string[], done: Done<readonly number[]>): void {
     const sum = (reports: readonly (readonly number[])[]): number[] =>
-      this.#subscribersHere(channels).map((here, i) => reports.reduce((all, counts) => all + (counts[i] ?? 0), here))
-    this.#cluster.ask(members, SUBSCRIBERS, channels, mapDone(done, sum))
+      this.#subscribersHere(query).map((here, i) => reports.reduce((all, counts) => all + (counts[i] ?? 0), here))
+    this.#cluster.ask(members, SUBSCRIBERS, query, mapDone(done, sum))
   }
 
   /**
@@ -82,17 +86,13 @@ export class SubscriptionReports {
   *#merged(query: NameQuery, reports: readonly Buffer[]): Iterable<string | null> {
     const seen = new Set<string>()
     const once = (name: string): string | null => (seen.size < seen.add(name).size ? name : null)
-    for (const name of this.#namesHere(query)) yield matches(query, name) ? once(name) : null
+    for (const name of this.#pubsub.names(query.kind)) yield matches(query, name) ? once(name) : null
     for (const report of reports)
       for (const reader = new ByteReader(report); reader.remaining > 0; ) yield once(reader.block().toString('latin1'))
   }
 
-  #namesHere({ ofPatterns }: NameQuery): Iterable<string> {
-    return ofPatterns ? this.#pubsub.patterns() : this.#pubsub.channels()
-  }
-
-  #subscribersHere(channels: readonly Buffer[]): number[] {
-    return channels.map((channel) => this.#pubsub.subscribers(channel.toString('latin1')))
+  #subscribersHere({ kind, channels }: CountQuery): number[] {
+    return channels.map((channel) => this.#pubsub.subscribers(channel.toString('latin1'), kind))
   }
 }
 

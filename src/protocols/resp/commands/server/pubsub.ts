@@ -4,10 +4,11 @@
  * member, as in Redis Cluster.
  */
 import type { Limits } from '../../../../cache/cache.ts'
+import { ByteWriter } from '../../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Done } from '../../../../model/errors.ts'
 import { keyOfChannel } from '../../session/keyspace-events.ts'
-import { MEMBER_CHANNEL } from '../../session/pubsub.ts'
+import { type ChannelKind, MEMBER_CHANNEL, SHARD_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
 import type { NameQuery } from '../../session/subscription-reports.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -21,7 +22,7 @@ import type { Call, CommandRow } from '../command.ts'
 const MAX_NAME_BYTES = 1024 * 1024
 const NAME_OVERHEAD_BYTES = 64
 
-/** The difference between subscriptions to channels and to patterns. */
+/** The difference between subscriptions to channels, shard channels and patterns. */
 interface Kind {
   /** Throws `ReplyError` if the name is too long. */
   readonly check: (args: Arguments, i: number, limits: Limits) => void
@@ -44,6 +45,15 @@ const PATTERNS: Kind = {
   remove: (session, name) => session.server.pubsub.unsubscribePattern(name, session.control),
 }
 
+const SHARD_CHANNELS: Kind = {
+  check: checkChannel,
+  names: (session) => session.shardChannels,
+  add: (session, name) => session.server.pubsub.subscribe(name, session.control, 'shard'),
+  remove: (session, name) => session.server.pubsub.unsubscribe(name, session.control, 'shard'),
+}
+
+const KINDS = [CHANNELS, PATTERNS, SHARD_CHANNELS]
+
 const PUBSUB_HELP = [
   'CHANNELS [<pattern>]',
   '    Return the channels with subscribers, optionally those that match <pattern>.',
@@ -51,6 +61,10 @@ const PUBSUB_HELP = [
   '    Return the number of patterns with subscribers.',
   'NUMSUB [<channel> ...]',
   '    Return the number of subscribers for each channel.',
+  'SHARDCHANNELS [<pattern>]',
+  '    Same as CHANNELS for shard channels.',
+  'SHARDNUMSUB [<shardchannel> ...]',
+  '    Same as NUMSUB for shard channels.',
 ]
 
 export const PUBSUB_COMMANDS: readonly CommandRow[] = [
@@ -115,7 +129,45 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N+M) with N listeners and M patterns.',
     syntax: 'channel message',
-    action: { kind: 'direct', run: publish },
+    action: { kind: 'direct', run: (call) => publish(call, 'channel') },
+  },
+  {
+    name: 'SSUBSCRIBE',
+    arity: -2,
+    flags: ['pubsub', 'noscript', 'loading', 'stale'],
+    keys: NO_KEY,
+    channels: 'all',
+    group: 'pubsub',
+    summary: 'Subscribes to shard channels, on any member. They get only the messages of SPUBLISH.',
+    since: '7.0.0',
+    complexity: 'O(N) with N channels.',
+    syntax: 'shardchannel [shardchannel ...]',
+    action: { kind: 'direct', run: (call) => subscribe(call, 'ssubscribe', SHARD_CHANNELS) },
+  },
+  {
+    name: 'SUNSUBSCRIBE',
+    arity: -1,
+    flags: ['pubsub', 'noscript', 'loading', 'stale'],
+    keys: NO_KEY,
+    group: 'pubsub',
+    summary: 'Unsubscribes from shard channels, or from all if none is given.',
+    since: '7.0.0',
+    complexity: 'O(N) with N channels.',
+    syntax: '[shardchannel [shardchannel ...]]',
+    action: { kind: 'direct', run: (call) => unsubscribe(call, 'sunsubscribe', SHARD_CHANNELS) },
+  },
+  {
+    name: 'SPUBLISH',
+    arity: 3,
+    flags: ['pubsub', 'loading', 'stale', 'fast'],
+    keys: NO_KEY,
+    channels: 'first',
+    group: 'pubsub',
+    summary: 'Same as `PUBLISH` for a shard channel.',
+    since: '7.0.0',
+    complexity: 'O(N) with N listeners.',
+    syntax: 'shardchannel message',
+    action: { kind: 'direct', run: (call) => publish(call, 'shard') },
   },
   {
     name: 'PUBSUB',
@@ -140,7 +192,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           since: '2.8.0',
           complexity: 'O(N) with N channels.',
           syntax: '[pattern]',
-          action: { kind: 'direct', run: listChannels },
+          action: { kind: 'direct', run: (call) => listChannels(call, 'channel') },
         },
         {
           name: 'NUMSUB',
@@ -152,7 +204,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           since: '2.8.0',
           complexity: 'O(N) with N channels asked for.',
           syntax: '[channel [channel ...]]',
-          action: { kind: 'direct', run: countSubscribers },
+          action: { kind: 'direct', run: (call) => countSubscribers(call, 'channel') },
         },
         {
           name: 'NUMPAT',
@@ -166,6 +218,30 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           syntax: '',
           action: { kind: 'direct', run: countPatterns },
         },
+        {
+          name: 'SHARDCHANNELS',
+          arity: -2,
+          flags: ['pubsub', 'loading', 'stale'],
+          keys: NO_KEY,
+          group: 'pubsub',
+          summary: 'Returns the shard channels with subscribers.',
+          since: '7.0.0',
+          complexity: 'O(N) with N channels.',
+          syntax: '[pattern]',
+          action: { kind: 'direct', run: (call) => listChannels(call, 'shard') },
+        },
+        {
+          name: 'SHARDNUMSUB',
+          arity: -2,
+          flags: ['pubsub', 'loading', 'stale'],
+          keys: NO_KEY,
+          group: 'pubsub',
+          summary: 'Returns the number of subscribers for each shard channel.',
+          since: '7.0.0',
+          complexity: 'O(N) with N channels asked for.',
+          syntax: '[shardchannel [shardchannel ...]]',
+          action: { kind: 'direct', run: (call) => countSubscribers(call, 'shard') },
+        },
         helpRow('PUBSUB', 'pubsub', '6.2.0', PUBSUB_HELP),
       ],
     },
@@ -174,7 +250,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
 
 /** Removes all subscriptions of a session without a reply. */
 export function unsubscribeAll(session: Session): void {
-  for (const kind of [CHANNELS, PATTERNS]) {
+  for (const kind of KINDS) {
     for (const name of kind.names(session)) kind.remove(session, name)
     kind.names(session).clear()
   }
@@ -184,8 +260,7 @@ function subscribe(call: Call, word: string, kind: Kind): void {
   const { args, session, cache } = call
   for (let i = 1; i < args.count; i++) kind.check(args, i, cache.limits)
   let bytes = 0
-  for (const { names } of [CHANNELS, PATTERNS])
-    for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
+  for (const { names } of KINDS) for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
   for (let i = 1; i < args.count; i++) bytes += args.length(i) + NAME_OVERHEAD_BYTES
   if (bytes > MAX_NAME_BYTES)
     throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
@@ -197,7 +272,7 @@ function subscribe(call: Call, word: string, kind: Kind): void {
       names.add(name)
       kind.add(session, name)
     }
-    confirmations.push([name, session.subscriptions])
+    confirmations.push([name, countOf(session, kind)])
   }
   const begin = (ready: () => void): void => session.server.keyspaceEvents.subscribed(ready)
   replyWhen(call, begin, (reply) => {
@@ -212,19 +287,18 @@ function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): 
   for (let i = 1; i < args.count; i++) leaving.push(args.text(i, 'latin1'))
   for (const name of leaving) {
     if (names.delete(name)) kind.remove(session, name)
-    confirm(reply, session, word, Buffer.from(name, 'latin1'))
+    confirm(reply, session, word, Buffer.from(name, 'latin1'), countOf(session, kind))
   }
-  if (leaving.length === 0) confirm(reply, session, word, null)
+  if (leaving.length === 0) confirm(reply, session, word, null, countOf(session, kind))
+}
+
+/** The number in a confirmation. Shard channels are counted apart from channels and patterns. */
+function countOf({ shardChannels, subscriptions }: Session, kind: Kind): number {
+  return kind === SHARD_CHANNELS ? shardChannels.size : subscriptions - shardChannels.size
 }
 
 /** Confirmations are push messages, so CLIENT REPLY OFF does not suppress them. */
-function confirm(
-  reply: ReplyWriter,
-  session: Session,
-  word: string,
-  name: Buffer | null,
-  subscriptions: number = session.subscriptions,
-): void {
+function confirm(reply: ReplyWriter, session: Session, word: string, name: Buffer | null, subscriptions: number): void {
   const write = (target: ReplyWriter): void => {
     target.push(3)
     target.text(word)
@@ -236,21 +310,24 @@ function confirm(
   else session.control.send(write)
 }
 
-function publish(call: Call): void {
+function publish(call: Call, kind: ChannelKind): void {
   const { args, cache, session } = call
   checkChannel(args, 1, cache.limits)
-  const channel = args.copy(1)
-  if (channel.equals(MEMBER_CHANNEL)) throw new ReplyError('ERR this channel is reserved for scripts')
+  const name = args.bytes(1)
+  if (name.equals(MEMBER_CHANNEL) || name.equals(SHARD_CHANNEL))
+    throw new ReplyError('ERR this channel is reserved for messages between members')
+  const channel = kind === 'shard' ? SHARD_CHANNEL : args.copy(1)
+  const message = kind === 'shard' ? new ByteWriter(64).block(name).raw(args.bytes(2)).toBuffer() : args.copy(2)
   session.publishing = true
   replyWithResult<number>(
     call,
-    (done) => cache.cluster.publish(channel, args.copy(2), done),
+    (done) => cache.cluster.publish(channel, message, done),
     (reply, receivers) => reply.integer(receivers),
   )
   session.publishing = false
 }
 
-function listChannels(call: Call): void {
+function listChannels(call: Call, kind: ChannelKind): void {
   if (call.args.count > 3) {
     throw new ReplyError(
       `ERR unknown subcommand or wrong number of arguments for '${call.args.text(1, 'latin1')}'. Try PUBSUB HELP.`,
@@ -266,7 +343,7 @@ function listChannels(call: Call): void {
   }
   replyWithResult<void>(
     call,
-    (done) => forEachName(call, { ofPatterns: false, matching }, judge, done),
+    (done) => forEachName(call, { kind, matching }, judge, done),
     (reply) => {
       reply.array(found.length)
       for (const name of found) reply.bulk(Buffer.from(name, 'latin1'))
@@ -279,7 +356,7 @@ function countPatterns(call: Call): void {
   let count = 0
   replyWithResult<void>(
     call,
-    (done) => forEachName(call, { ofPatterns: true, matching: null }, () => count++, done),
+    (done) => forEachName(call, { kind: 'pattern', matching: null }, () => count++, done),
     (reply) => reply.integer(count),
   )
 }
@@ -297,12 +374,13 @@ function forEachName(call: Call, query: NameQuery, each: (name: string) => void,
   server.subscriptions.names(query, membersFor(call), barrier.around(reported))
 }
 
-function countSubscribers(call: Call): void {
+function countSubscribers(call: Call, kind: ChannelKind): void {
   const { args, session } = call
   const channels = Array.from({ length: args.count - 2 }, (_, i) => args.copy(i + 2))
   replyWithResult<readonly number[]>(
     call,
-    (done) => session.server.subscriptions.subscribers(channels, membersFor(call), session.barrier.around(done)),
+    (done) =>
+      session.server.subscriptions.subscribers({ kind, channels }, membersFor(call), session.barrier.around(done)),
     (reply, counts) => {
       // An array of pairs in RESP3 too, as in Redis.
       reply.array(channels.length * 2)
