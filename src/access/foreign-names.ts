@@ -12,16 +12,31 @@ function subcommands(container: string, names: string): string[] {
   return [container, ...words(names).map((name) => `${container}|${name}`)]
 }
 
+/** The commands of the features that are left out on purpose. */
+const FEATURES: Readonly<Record<string, readonly string[]>> = {
+  'consumer groups': [
+    ...words('xack xackdel xautoclaim xclaim xpending xreadgroup'),
+    ...subcommands('xgroup', 'create createconsumer delconsumer destroy help setid'),
+  ],
+  'geo commands': words(`
+    geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
+  `),
+  functions: ['fcall', 'fcall_ro', ...subcommands('function', 'delete dump flush help kill list load restore stats')],
+  'expiring fields of hashes': words(`
+    hexpire hexpireat hexpiretime hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
+  `),
+  modules: [
+    ...words('vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim'),
+    ...subcommands('module', 'help list load loadex unload'),
+  ],
+}
+
 const NAMES: ReadonlySet<string> = new Set([
+  ...Object.values(FEATURES).flat(),
   ...words(`
     @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
-    clusterscan delex digest failover fcall fcall_ro migrate msetex psync replconf restore-asking sflush slaveof
-    stralgo sync trimslots waitaof
-    geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
-    hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
-    pfdebug pfselftest
-    vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
-    xack xackdel xautoclaim xcfgset xclaim xdelex xpending xreadgroup xsetid
+    clusterscan delex digest failover hgetdel migrate msetex pfdebug pfselftest psync replconf restore-asking sflush
+    slaveof stralgo sync trimslots waitaof xcfgset xdelex xsetid
   `),
   ...subcommands('client', 'import-source'),
   ...subcommands(
@@ -32,16 +47,26 @@ const NAMES: ReadonlySet<string> = new Set([
   ),
   ...subcommands('command', 'getkeysandflags'),
   ...subcommands('commandlog', 'get help len reset'),
-  ...subcommands('function', 'delete dump flush help kill list load restore stats'),
   ...subcommands('hotkeys', 'get help reset start stop'),
   ...subcommands('latency', 'doctor graph'),
-  ...subcommands('module', 'help list load loadex unload'),
   ...subcommands('script', 'debug show'),
-  ...subcommands('xgroup', 'create createconsumer delconsumer destroy help setid'),
   ...subcommands('xinfo', 'consumers groups help stream'),
 ])
 
-/** `name` is in lower case. Commands of modules have a dot, as in `json.get`. */
+/** Commands of modules have a dot, as in `json.get`. */
+const OF_MODULE = /^\w+\.[\w.|-]+$/
+
+/** `name` is in lower case. */
 export function isForeignName(name: string): boolean {
-  return NAMES.has(name) || /^\w+\.[\w.|-]+$/.test(name)
+  return NAMES.has(name) || OF_MODULE.test(name)
+}
+
+/**
+ * A sentence for the error of an unknown command, or `null` if Redis does not know it either.
+ * `name` is in lower case: `xgroup`, `cluster|meet`.
+ */
+export function whyUnsupported(name: string): string | null {
+  if (!isForeignName(name)) return null
+  const feature = OF_MODULE.test(name) ? 'modules' : Object.keys(FEATURES).find((one) => FEATURES[one]?.includes(name))
+  return `Jackdaw does not support ${feature ?? 'this command'}`
 }

@@ -260,4 +260,18 @@ test('RESP3 uses its own types where RESP2 has none', async () => {
   for (const [type, reply] of Object.entries(samples)) await client.ask(`DEBUG PROTOCOL ${type}`, reply)
 })
 
+test('commands that only Redis has get an error that says so', async () => {
+  const client = await (await start()).client()
+  for (const [command, feature] of [
+    ['XREADGROUP', 'consumer groups'],
+    ['geoadd', 'geo commands'],
+    ['FCALL', 'functions'],
+    ['HEXPIRE', 'expiring fields of hashes'],
+    ['JSON.GET', 'modules'],
+    ['MIGRATE', 'this command'],
+  ])
+    await client.ask(`${command} a`, `-ERR unknown command '${command}': Jackdaw does not support ${feature}\r\n`)
+  await client.ask('CLUSTER MEET', "-ERR unknown subcommand 'MEET'. Jackdaw does not support this command.\r\n")
+})
+
 test.run()

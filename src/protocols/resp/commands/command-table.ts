@@ -6,7 +6,7 @@
  * statistics.
  */
 import assert from 'node:assert/strict'
-import type { User } from '../../../access/index.ts'
+import { type User, whyUnsupported } from '../../../access/index.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../wire/reply-error.ts'
 import type { Action, CommandRow } from './command.ts'
@@ -153,16 +153,21 @@ const SHOWN_BYTES = 128
 
 /** In latin1, because the client may have sent any bytes. */
 function unknownCommand(args: Arguments): string {
+  const name = untilZero(args, 0, SHOWN_BYTES)
+  const reason = whyUnsupported(name.toLowerCase())
+  // Libraries recognise a missing command by the first words.
+  if (reason !== null) return `ERR unknown command '${name}': ${reason}`
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {
     shown += `'${untilZero(args, i, SHOWN_BYTES - shown.length)}' `
   }
-  return `ERR unknown command '${untilZero(args, 0, SHOWN_BYTES)}', with args beginning with: ${shown}`
+  return `ERR unknown command '${name}', with args beginning with: ${shown}`
 }
 
 /** In latin1. `container` is in upper case. */
 function unknownSubcommand(args: Arguments, container: string): string {
-  return `ERR unknown subcommand '${untilZero(args, 1, SHOWN_BYTES)}'. Try ${container} HELP.`
+  const name = untilZero(args, 1, SHOWN_BYTES)
+  return `ERR unknown subcommand '${name}'. ${whyUnsupported(`${container}|${name}`.toLowerCase()) ?? `Try ${container} HELP`}.`
 }
 
 /** Redis quotes arguments as C strings, which end at the first zero byte. */

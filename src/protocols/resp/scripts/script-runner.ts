@@ -408,13 +408,14 @@ function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments
 
 /** Calls `resolveCommand`, and throws the errors that Redis has for scripts. */
 function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
-  const found = table.find(args)
-  if (found === undefined) throw new ReplyError(UNKNOWN_COMMAND)
   try {
-    return resolveCommand(found, args)
+    return resolveCommand(table.find(args), args)
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error
-    throw new ReplyError(error.message.startsWith('ERR unknown') ? UNKNOWN_COMMAND : WRONG_ARITY)
+    if (!error.message.startsWith('ERR unknown')) throw new ReplyError(WRONG_ARITY)
+    // Unlike in Redis, the error names the command. Its arguments may be values.
+    const [, name] = /^ERR unknown (.*?)(, with args.*|\. Try .*)?$/s.exec(error.message) ?? []
+    throw new ReplyError(`${UNKNOWN_COMMAND}: ${name}`, 'latin1')
   }
 }
 

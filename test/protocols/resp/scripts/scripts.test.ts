@@ -109,7 +109,14 @@ test('refusals have the texts of Redis', () =>
     [['EVAL', '#!lua flags=x\nreturn 1', '0'], '-ERR Unexpected flag in script shebang: x\r\n'],
     [['EVAL', "return redis.pcall('multi')", '0'], '-ERR This Redis command is not allowed from script\r\n'],
     [['EVAL', "return redis.pcall('select', 1)", '0'], '-ERR This Redis command is not allowed from script\r\n'],
-    [['EVAL', "return redis.pcall('client', 'nosuch')", '0'], '-ERR Unknown Redis command called from script\r\n'],
+    [
+      ['EVAL', "return redis.pcall('client', 'nosuch')", '0'],
+      "-ERR Unknown Redis command called from script: subcommand 'nosuch'\r\n",
+    ],
+    [
+      ['EVAL', "return redis.pcall('geoadd', 'secret')", '0'],
+      "-ERR Unknown Redis command called from script: command 'geoadd': Jackdaw does not support geo commands\r\n",
+    ],
     [
       ['EVAL_RO', "return redis.pcall('set', 'a', 1)", '0'],
       '-ERR Write commands are not allowed from read-only scripts.\r\n',
