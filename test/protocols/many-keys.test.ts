@@ -108,8 +108,10 @@ test('values from a batch count against the output limit, and none reaches the n
 
 test('MSET writes nothing if its last pair is invalid, and reports a full store', async () => {
   const client = await (await start({ cache: fullCache() })).client()
-  client.send(bulks('MSET', 'n', '2', '', 'v') + bulks('MSET', 'n', '2', 'odd') + bulks('GET', 'n'))
-  await client.expect("-ERR the key is empty\r\n-ERR wrong number of arguments for 'mset' command\r\n$1\r\n1\r\n")
+  client.send(bulks('MSET', 'n', '2', 'k'.repeat(1025), 'v') + bulks('MSET', 'n', '2', 'odd') + bulks('GET', 'n'))
+  await client.expect(
+    "-ERR a key has 1025 bytes, over the limit of 1024\r\n-ERR wrong number of arguments for 'mset' command\r\n$1\r\n1\r\n",
+  )
   client.send(bulks('MSET', 'new', 'v'.repeat(1000)))
   assert.match(await client.readTo('\r\n'), /^-OOM /)
 })

@@ -49,7 +49,6 @@ function pairs(args: Arguments, command: string): Operation[] {
 function prepareMset(args: Arguments, { maxKeyBytes, maxValueBytes }: Limits): Operation[] {
   const operations = pairs(args, 'mset')
   for (const { keyStart, keyEnd, valueStart, valueEnd } of operations) {
-    if (keyEnd === keyStart) throw new ReplyError('ERR the key is empty')
     if (keyEnd - keyStart > maxKeyBytes)
       throw new ReplyError(`ERR a key has ${keyEnd - keyStart} bytes, over the limit of ${maxKeyBytes}`)
     if (valueEnd - valueStart > maxValueBytes) {

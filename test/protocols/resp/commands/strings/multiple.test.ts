@@ -7,7 +7,7 @@ const test = suite('resp: commands on several keys')
 test('MSET refuses all pairs if any one is invalid', () => {
   const speaker = new Speaker({ limits: { maxKeyBytes: 10, maxValueBytes: 20 } })
   const good = ['a', '1', 'b', '2']
-  const bad: readonly (readonly string[])[] = [['c'], ['', 'v'], ['k'.repeat(11), 'v'], ['c', 'v'.repeat(21)]]
+  const bad: readonly (readonly string[])[] = [['c'], ['k'.repeat(11), 'v'], ['c', 'v'.repeat(21)]]
   for (const words of bad) {
     assert.match(speaker.say('MSET', ...good, ...words), /^-ERR /)
     assert.match(speaker.say('MSETNX', ...good, ...words), /^-ERR /)
