@@ -19,6 +19,7 @@ import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
 import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
+import type { WaitEnd } from './execute/blocked-command.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
@@ -168,18 +169,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.source.pendingBytes + this.#waitingInput.bytes + (this.#working ? this.source.commandBytes : 0)
   }
 
-  /** No command is in progress, incomplete or waiting, except for one that waits for its keys. */
+  /** No command is in progress, incomplete or waiting, or the client waits for its keys. */
   get quiet(): boolean {
-    return (
-      (this.#dispatcher.idle || this.#dispatcher.waitsForKeys) &&
-      !this.#commandWaiting &&
-      !this.source.partial &&
-      this.outputBytes === 0
-    )
+    const isIdle = this.#dispatcher.idle && !this.#commandWaiting && !this.source.partial
+    return (isIdle || this.#dispatcher.waitsForKeys) && this.outputBytes === 0
   }
 
-  unblock(error: string | null): boolean {
-    return this.#dispatcher.unblock(error)
+  unblock(how: WaitEnd): boolean {
+    return this.#dispatcher.unblock(how)
   }
 
   multi(): void {
@@ -221,7 +218,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   end(): void {
     if (this.ended) return
-    this.#dispatcher.unblock(FORCED)
+    // As in Redis. Workers connect again after a closed connection, but exit after an error.
+    this.#dispatcher.unblock('closed')
     this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
     this.#stopMessages()
@@ -656,8 +654,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 }
 
-/** As in Redis, when a replica can no longer serve the client. */
-const FORCED = 'UNBLOCKED force unblock from blocking operation, the connection is closed by the server'
 const MESSAGE = Buffer.from('message')
 const SHARD_MESSAGE = Buffer.from('smessage')
 const PATTERN_MESSAGE = Buffer.from('pmessage')

@@ -159,16 +159,17 @@ test('a client that is gone takes nothing, however many commands it has sent beh
   }
 })
 
-test('a server that stops ends the waits', async () => {
-  const clock = new SteppedClock()
-  const server = await start({ clock })
-  const worker = await waiting(server, 'BLPOP a 0')
-  const closed = server.resp.close(1000)
-  clock.advance(0)
-  assert.match(await worker.readTo('\r\n'), /^-UNBLOCKED force unblock/)
-  clock.advance(900)
-  await worker.closed()
-  await closed
+test('a server that stops closes the connection of a waiting client without a reply', async () => {
+  for (const command of ['BLPOP a 0', 'XREAD BLOCK 0 STREAMS a $\r\nPING']) {
+    const clock = new SteppedClock()
+    const server = await start({ clock })
+    const worker = await waiting(server, command)
+    const closed = server.resp.close(1000)
+    clock.advance(0)
+    assert.is(await worker.closed(), '')
+    clock.advance(900)
+    await closed
+  }
 })
 
 test('the time limit is checked', async () => {

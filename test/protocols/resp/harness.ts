@@ -167,8 +167,10 @@ export class Client {
     return text
   }
 
-  async closed(): Promise<void> {
+  /** Returns what was received and not read. */
+  async closed(): Promise<string> {
     await this.until(() => this.#closed, 'the end of the connection')
+    return this.#received
   }
 
   destroy(): void {

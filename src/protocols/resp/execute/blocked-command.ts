@@ -25,6 +25,12 @@ export interface BlockedCommandContext {
   readonly waiters: KeyWaiters
 }
 
+/**
+ * How a wait ends that has found nothing: as after its timeout, with the error of CLIENT UNBLOCK,
+ * or without a reply, because the connection closes.
+ */
+export type WaitEnd = 'timeout' | 'error' | 'closed'
+
 export class BlockedCommand {
   readonly #protocol: 2 | 3
   readonly #stop: () => Promise<boolean>
@@ -89,16 +95,17 @@ export class BlockedCommand {
     this.#done = session.barrier.around(done)
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
-    this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
+    this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
     this.#stop = waiters.wait({ database: session.database, keys, attempt })
   }
 
-  /** Ends the command with an error, or as after its timeout, unless it succeeds just now. */
-  end(error: string | null, succeedsAtLast?: () => Promise<boolean>): void {
+  /** Ends the command. An attempt in progress still gets its reply, as it may take an item. */
+  end(how: WaitEnd, succeedsAtLast?: () => Promise<boolean>): void {
     if (this.#ended) return
     this.#ended = true
     this.#timer?.cancel()
-    const reply = error !== null ? `-${error}\r\n` : this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
+    const nothing = this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
+    const reply = { timeout: nothing, error: '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n', closed: '' }[how]
     void this.#stop().then(async (isDone) => {
       if (!isDone && !(await succeedsAtLast?.())) this.#done(null, [Buffer.from(reply)])
     })

@@ -36,7 +36,7 @@ import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
-import { BlockedCommand } from './blocked-command.ts'
+import { BlockedCommand, type WaitEnd } from './blocked-command.ts'
 import { BufferedReply } from './buffered-reply.ts'
 import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
@@ -147,9 +147,9 @@ export class Dispatcher {
     return this.#blocked !== null
   }
 
-  /** Ends this wait with an error, or as after its timeout. Returns false if there is none. */
-  unblock(error: string | null): boolean {
-    this.#blocked?.end(error)
+  /** Ends this wait. Returns false if there is none. */
+  unblock(how: WaitEnd): boolean {
+    this.#blocked?.end(how)
     return this.#blocked !== null
   }
 
@@ -179,7 +179,7 @@ export class Dispatcher {
   /** Discards all further replies. */
   close(): void {
     this.#closed = true
-    this.unblock(null)
+    this.unblock('closed')
     this.#queue = null
     this.#pipeline.close()
   }

@@ -52,7 +52,7 @@ export interface SessionControl extends Receiver {
    * Ends a command that waits for its keys with an error, or as after its timeout. Returns false if
    * there is none.
    */
-  unblock(error: string | null): boolean
+  unblock(how: 'timeout' | 'error'): boolean
   /** Closes the connection after the pending replies were sent. No further command is executed. */
   end(): void
   /** The server has closed its side, so `send` has no effect. */

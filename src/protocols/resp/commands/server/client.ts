@@ -370,9 +370,7 @@ function unblock({ args, session, reply }: Call): void {
   if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT'))
     throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
   const client = session.server.sessions.get(Number(integerArgument(args, 2)))
-  reply.integer(
-    client?.control.unblock(isError ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : null) === true ? 1 : 0,
-  )
+  reply.integer(client?.control.unblock(isError ? 'error' : 'timeout') === true ? 1 : 0)
 }
 
 function pause({ args, session, reply }: Call): void {
