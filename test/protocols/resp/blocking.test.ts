@@ -107,6 +107,12 @@ test('a key of another type does not end the wait, and a destination of another 
   await client.ask('LLEN a', ':1\r\n')
 })
 
+test('a client that waits in BLMOVE does not hold up those who wait for its destination', async () => {
+  const server = await start()
+  await waiting(server, 'BLMOVE jobs running LEFT LEFT 0')
+  await (await server.client()).ask('RPUSH running a\nBLPOP running 0', ':1\r\n*2\r\n$7\r\nrunning\r\n$1\r\na\r\n')
+})
+
 test('BZPOPMIN and BZMPOP wait for members, and not for elements of lists', async () => {
   const server = await start()
   const client = await server.client()

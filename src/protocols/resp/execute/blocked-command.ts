@@ -44,7 +44,7 @@ export class BlockedCommand {
     const [{ command, args }] = commands as [AtomicCall['commands'][0]]
     const keys: Buffer[] = []
     for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
-    // Only a command that moves elements can fail because of another key than the one it waits for.
+    // A command that moves elements waits only for its source, and can fail because of its target.
     const waitsForType = command.row.keys !== MOVED_KEYS
     const pinned = pin(call)
     let isFirst = true
@@ -96,7 +96,7 @@ export class BlockedCommand {
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
     this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
-    this.#stop = waiters.wait({ database: session.database, keys, attempt })
+    this.#stop = waiters.wait({ database: session.database, keys: waitsForType ? keys : keys.slice(0, 1), attempt })
   }
 
   /** Ends the command. An attempt in progress still gets its reply, as it may take an item. */
