@@ -170,8 +170,8 @@ export interface Cluster {
 
   /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.
-   * `PARTLY_PUBLISHED` if a member did not confirm the message. The text of the error says how many
-   * received it.
+   * `PARTLY_PUBLISHED` if a member has neither confirmed the message nor left within
+   * `forwardTimeoutMs`. The text of the error says how many received it.
    */
   publish(channel: Buffer, message: Buffer, done: Done<number>): void
 

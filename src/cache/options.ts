@@ -95,8 +95,8 @@ export const TRANSACTION_RETRY_MS = 10
 // Commands for all members.
 
 /**
- * Timeout for one member's part of a flush, an invalidation or a published message. Lower: slow
- * members count as not reached.
+ * Timeout for one member's part of a flush or an invalidation. Lower: slow members count as not
+ * reached.
  */
 export const ASK_MS = 1000
 /** Interval of attempts while a message or a question cannot be sent. Higher: later delivery. */

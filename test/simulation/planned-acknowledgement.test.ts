@@ -151,4 +151,20 @@ test('writes with ack=replica that have waited for a failover are confirmed by t
   run.close()
 })
 
+test('PUBLISH does not fail while a member that starts is slow to open its connections', () => {
+  const run = started(3, 1)
+  const answers = startClients(run, { publish })
+  stop(run, 'jackdaw-2')
+  run.start('jackdaw-2')
+  for (const name of ['jackdaw-0', 'jackdaw-1']) {
+    const hosts = [run.instance(name).host, run.instance('jackdaw-2').host] as const
+    run.network.blockStreams(hosts[0], hosts[1])
+    run.network.blockStreams(hosts[1], hosts[0])
+  }
+  run.clock.after(2000, () => run.network.joinAll())
+  run.clock.advance(8000)
+  assertAllOk(answers, { publish })
+  run.close()
+})
+
 test.run()

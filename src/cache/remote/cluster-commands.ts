@@ -248,13 +248,14 @@ export class ClusterCommands implements Cluster {
   }
 
   publish(channel: Buffer, message: Buffer, done: Done<number>): void {
-    const { ownership, clock } = this.#context
+    const { ownership, clock, forwardTimeoutMs } = this.#context
     let receivers = this.#deliver(channel, message)
     const names = ownership.otherMembers()
     // The caller may reuse its bytes.
     const request =
       names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
-    const untilMs = clock.now() + ASK_MS
+    // Long enough for a member that starts to open its connections, and for a failover.
+    const untilMs = clock.now() + forwardTimeoutMs
     const tell = (name: string, told: (untold: string | null) => void): void => {
       // The connection of a member that leaves can close before gossip says so.
       const later = (next: () => void): void => {

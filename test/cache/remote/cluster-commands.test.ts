@@ -382,7 +382,7 @@ test('a message reaches all subscribers once, and their number is returned', () 
       .cluster.publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
         counts.push(error === null ? receivers : error.message),
       )
-    cluster.clock.advance(2000)
+    cluster.clock.advance(TIMEOUT_MS)
     return counts
   }
   const partly = 'delivered to 3 subscribers; one member did not respond and may have more'
@@ -443,7 +443,7 @@ test('a message waits for an unreachable member, and is sent to it once', () => 
   cluster.network.failing.set('c', 'answer lost')
   publish()
   cluster.network.failing.clear()
-  cluster.clock.advance(2000)
+  cluster.clock.advance(TIMEOUT_MS)
   assert.equal(answers.splice(0), ['PARTLY_PUBLISHED'])
   assert.is(heard, 3)
 })
