@@ -89,6 +89,8 @@ export const CallKind = {
   KeyspaceEvents: 52,
   /** Returns the loaded scripts that the caller lacks. */
   LoadedScripts: 53,
+  /** Executes the receiver's part of a command such as CLIENT LIST. */
+  CommandPart: 54,
 
   // Transport.
 

@@ -102,6 +102,32 @@ test('SPUBLISH reaches the subscribers of all members, also from a script', asyn
     for (const text of ['one', 'two']) assert.is(await subscriber('PING'), `*3 $8 smessage $1 c $3 ${text}`)
 })
 
+test('CLIENT and CONFIG SET cover all members, and on the cluster port only one', async () => {
+  const scene = start({ nodes: 3, seed: 1 })
+  const workers = await Promise.all(scene.names.map((name) => scene.connect(name)))
+  for (const worker of workers) await worker('CLIENT SETNAME worker')
+  const [worker, other] = [workers[2] as Say, workers[1] as Say]
+  const [say, local] = [await scene.connect('jackdaw-0'), await scene.connect('jackdaw-0', 'cluster')]
+  const found = async (client: Say): Promise<number> => (await client('CLIENT LIST')).split('name=worker').length - 1
+  assert.equal([await found(say), await found(local)], [3, 1])
+
+  await say('CONFIG SET slowlog-max-len 7')
+  await local('CONFIG SET slowlog-max-len 8')
+  assert.match(await worker('CONFIG GET slowlog-max-len'), / 7$/)
+
+  const id = (await worker('CLIENT ID')).slice(1)
+  const popped = worker('BLPOP jobs 0')
+  await scene.advance(200)
+  assert.equal([await say(`CLIENT UNBLOCK ${id}`), await popped], [':1', '*-1'])
+
+  await say('CLIENT PAUSE 60000 WRITE')
+  const written = other('SET k v')
+  await scene.advance(200)
+  assert.equal([await say('EXISTS k'), await say('CLIENT UNPAUSE'), await written], [':0', '+OK', '+OK'])
+
+  assert.equal([await local(`CLIENT KILL ID ${id}`), await say(`CLIENT KILL ID ${id}`)], [':0', ':1'])
+})
+
 test('CHANNELS hides the keys that the user may not read, also those of other members', async () => {
   const access = accessWith('user default on nopass ~* &* +@all\nuser app on >pw ~app:* &* +@all')
   const scene = start({ nodes: 3, seed: 1 }, { access })

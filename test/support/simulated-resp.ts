@@ -29,7 +29,13 @@ export class SimulatedResp {
     this.run.watcher = {
       started: (instance) => {
         const random = new SeededRandom(++started)
-        const server = respClient({ cache: instance.node.cache, clock: instance.clock, random, ...resp })
+        const server = respClient({
+          cache: instance.node.cache,
+          clock: instance.clock,
+          random,
+          clientIdBase: 1e6 * started,
+          ...resp,
+        })
         const ports = Promise.all([server.listen('127.0.0.1', 0), server.listenForClusterClients('127.0.0.1', 0)])
         this.#members.set(instance, { server, ports, clients: [] })
       },

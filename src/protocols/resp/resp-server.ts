@@ -40,6 +40,7 @@ import { CommandBatch } from './execute/command-batch.ts'
 import { CommandStats, type ObserveRespCommand } from './execute/command-stats.ts'
 import { InFlightRequestPool } from './execute/in-flight-request.ts'
 import { KeyBatch } from './execute/key-batch.ts'
+import { serveParts } from './execute/member-commands.ts'
 import { ClusterRedirects } from './execute/redirects.ts'
 import { ReplyBufferPool } from './reply-buffer-pool.ts'
 import type { RespStats } from './resp-stats.ts'
@@ -199,6 +200,7 @@ export class RespServer {
     })
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
+    serveParts(options.cache.cluster, table, this.#context.server)
     this.#unsubscribe = options.cache.cluster.subscribe((channel, message) => {
       if (channel.equals(SHARD_CHANNEL)) return this.#pubsub.deliverToShard(message)
       if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)

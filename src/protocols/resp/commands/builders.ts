@@ -59,7 +59,7 @@ export function directRows(
   summary: string,
   syntax: string,
   since: string,
-  run: SessionCommand['run'],
+  run: SessionCommand | SessionCommand['run'],
 ) => CommandRow {
   return (name, arity, flags, summary, syntax, since, run) => {
     const complexity = complexityOf(name, flags)
@@ -73,7 +73,7 @@ export function directRows(
       since,
       complexity,
       syntax,
-      action: { kind: 'direct', run },
+      action: typeof run === 'function' ? { kind: 'direct', run } : run,
     }
   }
 }

@@ -11,7 +11,7 @@ import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { Entry } from '../../../model/entry.ts'
 import type { Done } from '../../../model/errors.ts'
-import type { ScriptCall, Session } from '../session/session.ts'
+import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 
@@ -175,10 +175,17 @@ export interface AtomicCommand {
   readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
 }
 
+/**
+ * What one member does for a command that covers all: see `execute/member-commands.ts`. `self` is
+ * the client, at its own member. Throws `ReplyError` before it has any effect.
+ */
+export type MemberPart = (args: Arguments, server: RespServerState, self: Session | null) => string
+
 /** A command on the session or on the whole cache. */
 export interface SessionCommand {
   readonly kind: 'direct'
   readonly run: (call: Call) => void
+  readonly part?: MemberPart
   /** For SELECT: the database of the following commands. Throws `ReplyError`. */
   readonly database?: (args: Arguments, session: Session) => number
   /** For EVAL: what it runs. Throws `ReplyError`. */

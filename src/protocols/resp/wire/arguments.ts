@@ -111,3 +111,15 @@ export class Arguments {
     this.#ends = ends
   }
 }
+
+/** Returns arguments with a copy of the words. */
+export function argumentsOf(words: readonly Buffer[]): Arguments {
+  const args = new Arguments()
+  args.reset(Buffer.concat(words))
+  let at = 0
+  for (const { length } of words) {
+    args.add(at, at + length)
+    at += length
+  }
+  return args
+}

@@ -6,7 +6,7 @@ import { Operation } from '../../../../cache/operation.ts'
 import { StreamCommand, StringReader, TrimBy } from '../../../../collections/index.ts'
 import { formatStreamId } from '../../../../model/stream-id.ts'
 import { executeInParallel } from '../../../requests/parallel-operations.ts'
-import { Arguments } from '../../wire/arguments.ts'
+import { type Arguments, argumentsOf } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
@@ -201,17 +201,6 @@ const read: AtomicCommand = {
       (error) => (error === null ? done(null, argumentsOf(words)) : done(error, null)),
     )
   },
-}
-
-function argumentsOf(words: readonly Buffer[]): Arguments {
-  const args = new Arguments()
-  args.reset(Buffer.concat(words))
-  let at = 0
-  for (const { length } of words) {
-    args.add(at, at + length)
-    at += length
-  }
-  return args
 }
 
 const TRIM_SYNTAX = '<MAXLEN | MINID> [= | ~] threshold [LIMIT count]'

@@ -1,15 +1,17 @@
 /**
- * CLIENT: settings of this connection, and information about the connections of this member.
+ * CLIENT: settings of this connection, and commands on the connections of all members.
  */
 
 import { AckMode, MAX_STALE_MS } from '../../../../cache/operation.ts'
 import { tableOf } from '../../../../lib/codes.ts'
+import { onAllMembers } from '../../execute/member-commands.ts'
 import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
-import type { Session } from '../../session/session.ts'
+import type { RespServerState, Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
+import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { containerRow, directRows, helpRow } from '../builders.ts'
+import { containerRow, directRows, helpRow, replyOk } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 import { TRACKING_COMMANDS, TRACKING_HELP } from './client-tracking.ts'
 
@@ -39,7 +41,7 @@ const HELP = [
   'KILL <option> <value> [<option> <value> [...]]',
   '    Close the connections that match all options: ADDR, LADDR, TYPE, USER, ID; SKIPME (yes|no).',
   'LIST [TYPE <type>] [ID <id> [<id> ...]]',
-  '    Return information about all connections of this member.',
+  '    Return information about all connections.',
   'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE NONE]',
   '    Notify this connection before the member closes it, so that the client can reconnect in time.',
   'MAXSTALE [<milliseconds>]',
@@ -95,10 +97,10 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       'LIST',
       -2,
       ADMIN,
-      'Returns information about all connections of this member.',
+      'Returns information about all connections.',
       '[TYPE type] [ID id [id ...]]',
       '2.4.0',
-      list,
+      onAllMembers(list, (reply, lines) => reply.verbatim('txt', lines.join(''))),
     ),
     row('GETNAME', 2, PLAIN, 'Returns the name of this connection.', '', '2.6.9', ({ session, reply }) => {
       if (session.name === '') reply.nil()
@@ -168,15 +170,23 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       '3.2.0',
       setReply,
     ),
-    row('KILL', -3, ADMIN, 'Closes connections.', 'ip:port | option value [option value ...]', '2.4.0', kill),
+    row(
+      'KILL',
+      -3,
+      ADMIN,
+      'Closes connections.',
+      'ip:port | option value [option value ...]',
+      '2.4.0',
+      onAllMembers(kill, replyKilled),
+    ),
     row(
       'PAUSE',
       -3,
       ADMIN,
-      'Delays the commands of all clients of this member for `timeout` milliseconds, at most 60,000.',
+      'Delays the commands of all clients for `timeout` milliseconds, at most 60,000.',
       'timeout [WRITE | ALL]',
       '3.0.0',
-      pause,
+      onAllMembers(pause, replyOk),
     ),
     row(
       'UNBLOCK',
@@ -185,12 +195,9 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       'Ends a command that waits for its keys.',
       'client-id [TIMEOUT | ERROR]',
       '5.0.0',
-      unblock,
+      onAllMembers(unblock, (reply, counts) => reply.integer(sum(counts))),
     ),
-    row('UNPAUSE', 2, ADMIN, 'Resumes clients after `CLIENT PAUSE`.', '', '6.2.0', ({ session, reply }) => {
-      session.server.setPause(null)
-      reply.ok()
-    }),
+    row('UNPAUSE', 2, ADMIN, 'Resumes clients after `CLIENT PAUSE`.', '', '6.2.0', onAllMembers(unpause, replyOk)),
     ...TRACKING_COMMANDS,
     helpRow('CLIENT', 'connection', '5.0.0', HELP),
   ],
@@ -284,8 +291,8 @@ function setReply({ args, session }: Call): void {
   }
 }
 
-function list({ args, session, reply }: Call): void {
-  let sessions = [...session.server.sessions.values()]
+function list(args: Arguments, server: RespServerState): string {
+  let sessions = [...server.sessions.values()]
   if (args.count === 4 && args.is(2, 'TYPE')) {
     const type = readType(args, 3)
     sessions = sessions.filter((other) => typeOf(other) === type)
@@ -293,14 +300,14 @@ function list({ args, session, reply }: Call): void {
     const wanted = new Set<Session>()
     for (let i = 3; i < args.count; i++) {
       if (!/^-?[0-9]{1,15}$/.test(args.text(i))) throw new ReplyError('ERR Invalid client ID')
-      const other = session.server.sessions.get(Number(args.text(i)))
+      const other = server.sessions.get(Number(args.text(i)))
       if (other !== undefined) wanted.add(other)
     }
     sessions = [...wanted]
   } else if (args.count > 2) {
     throw new ReplyError(SYNTAX_ERROR)
   }
-  reply.verbatim('txt', sessions.map((other) => `${clientLine(other)}\n`).join(''))
+  return sessions.map((other) => `${clientLine(other)}\n`).join('')
 }
 
 function readType(args: Arguments, i: number): ClientType {
@@ -310,35 +317,42 @@ function readType(args: Arguments, i: number): ClientType {
   throw new ReplyError(`ERR Unknown client type '${args.text(i)}'`)
 }
 
-function kill({ args, session, reply }: Call): void {
-  const { sessions } = session.server
-  if (args.count === 3) {
-    const address = args.text(2)
-    const found = [...sessions.values()].find((other) => other.address === address)
-    if (found === undefined) throw new ReplyError('ERR No such client')
-    reply.ok()
-    cut(found, session)
-    return
-  }
-  if (args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
-  const conditions: ((other: Session) => boolean)[] = []
-  let skipMe = true
-  for (let i = 2; i < args.count; i += 2) {
+/** Returns the number of closed connections. */
+function kill(args: Arguments, server: RespServerState, self: Session | null): string {
+  const isAddress = args.count === 3
+  if (!isAddress && args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
+  const conditions = isAddress ? [(other: Session) => other.address === args.text(2)] : []
+  let skipMe = !isAddress
+  for (let i = 2; i + 1 < args.count; i += 2) {
     if (args.is(i, 'SKIPME')) {
       if (!args.is(i + 1, 'YES') && !args.is(i + 1, 'NO')) throw new ReplyError(SYNTAX_ERROR)
       skipMe = args.is(i + 1, 'YES')
     } else {
-      conditions.push(readCondition(session, args, i))
+      conditions.push(readCondition(server, args, i))
     }
   }
-  const doomed = [...sessions.values()].filter(
-    (other) => !(skipMe && other === session) && conditions.every((condition) => condition(other)),
+  const doomed = [...server.sessions.values()].filter(
+    (other) => !(skipMe && other === self) && conditions.every((condition) => condition(other)),
   )
-  reply.integer(doomed.length)
-  for (const other of doomed) cut(other, session)
+  // A client that closes its own connection still gets the reply.
+  for (const other of doomed) {
+    if (other === self) other.control.end()
+    else other.control.destroy()
+  }
+  return String(doomed.length)
 }
 
-function readCondition(session: Session, args: Arguments, i: number): (other: Session) => boolean {
+function replyKilled(reply: ReplyWriter, counts: readonly string[], { args }: Call): void {
+  if (args.count > 3) reply.integer(sum(counts))
+  else if (sum(counts) > 0) reply.ok()
+  else reply.error('ERR No such client')
+}
+
+function sum(counts: readonly string[]): number {
+  return counts.reduce((total, count) => total + Number(count), 0)
+}
+
+function readCondition(server: RespServerState, args: Arguments, i: number): (other: Session) => boolean {
   const value = args.text(i + 1)
   if (args.is(i, 'ID')) {
     const id = Number(value)
@@ -352,28 +366,22 @@ function readCondition(session: Session, args: Arguments, i: number): (other: Se
   if (args.is(i, 'ADDR')) return (other) => other.address === value
   if (args.is(i, 'LADDR')) return (other) => other.localAddress === value
   if (args.is(i, 'USER')) {
-    if (session.server.access.user(value) === null) throw new ReplyError(`ERR No such user '${value}'`)
+    if (server.access.user(value) === null) throw new ReplyError(`ERR No such user '${value}'`)
     return (other) => other.user?.name === value
   }
   throw new ReplyError(SYNTAX_ERROR)
 }
 
-/** A client that closes its own connection gets the reply first. */
-function cut(session: Session, self: Session): void {
-  if (session === self) session.control.end()
-  else session.control.destroy()
-}
-
-function unblock({ args, session, reply }: Call): void {
+function unblock(args: Arguments, server: RespServerState): string {
   const isError = args.count === 4 && args.is(3, 'ERROR')
   if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
   if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT'))
     throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
-  const client = session.server.sessions.get(Number(integerArgument(args, 2)))
-  reply.integer(client?.control.unblock(isError ? 'error' : 'timeout') === true ? 1 : 0)
+  const client = server.sessions.get(Number(integerArgument(args, 2)))
+  return client?.control.unblock(isError ? 'error' : 'timeout') === true ? '1' : '0'
 }
 
-function pause({ args, session, reply }: Call): void {
+function pause(args: Arguments, server: RespServerState): string {
   if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
   const writesOnly = args.count === 4 && args.is(3, 'WRITE')
   if (args.count === 4 && !writesOnly && !args.is(3, 'ALL'))
@@ -381,6 +389,11 @@ function pause({ args, session, reply }: Call): void {
   const word = args.text(2)
   if (!/^-?[0-9]{1,15}$/.test(word)) throw new ReplyError('ERR timeout is not an integer or out of range')
   if (Number(word) < 0) throw new ReplyError('ERR timeout is negative')
-  session.server.setPause({ untilMs: session.server.clock.now() + Math.min(MAX_PAUSE_MS, Number(word)), writesOnly })
-  reply.ok()
+  server.setPause({ untilMs: server.clock.now() + Math.min(MAX_PAUSE_MS, Number(word)), writesOnly })
+  return ''
+}
+
+function unpause(_: Arguments, server: RespServerState): string {
+  server.setPause(null)
+  return ''
 }

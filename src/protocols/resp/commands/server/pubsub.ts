@@ -7,6 +7,7 @@ import type { Limits } from '../../../../cache/cache.ts'
 import { ByteWriter } from '../../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Done } from '../../../../model/errors.ts'
+import { membersFor } from '../../execute/member-commands.ts'
 import { keyOfChannel } from '../../session/keyspace-events.ts'
 import { type ChannelKind, MEMBER_CHANNEL, SHARD_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
@@ -390,9 +391,4 @@ function countSubscribers(call: Call, kind: ChannelKind): void {
       }
     },
   )
-}
-
-/** The other members whose subscriptions PUBSUB covers. */
-function membersFor({ session, cache }: Call): readonly string[] {
-  return session.server.cluster ? [] : cache.cluster.others
 }

@@ -5,9 +5,13 @@
 import { DEFAULT_USER } from '../../../../access/index.ts'
 import type { DatabaseSize } from '../../../../cache/cache.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
+import type { Done } from '../../../../model/errors.ts'
 import { SLOT_COUNT } from '../../../../model/slot.ts'
+import { askOthers } from '../../execute/member-commands.ts'
 import { infoText, isWanted, keyspaceSection } from '../../session/info.ts'
 import { KEYSPACE_EVENTS } from '../../session/keyspace-events.ts'
+import type { RespServerState } from '../../session/session.ts'
+import type { Arguments } from '../../wire/arguments.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
@@ -105,10 +109,10 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
       'SET',
       -4,
       ADMIN,
-      'Sets parameters of this member until it restarts, and `notify-keyspace-events` for the whole cluster.',
+      'Sets parameters of all members, each until it restarts. `notify-keyspace-events` outlives a rolling update.',
       'parameter value [parameter value ...]',
       '2.0.0',
-      configSet,
+      { kind: 'direct', run: configSet, part: setParameters },
     ),
     row('RESETSTAT', 2, ADMIN, 'Resets the statistics of INFO.', '', '2.0.0', ({ session, reply }) => {
       session.server.resetStats()
@@ -272,20 +276,34 @@ function configGet(call: Call): void {
 
 function configSet(call: Call): void {
   const { args, session } = call
-  const { access, settings, keyspaceEvents } = session.server
-  const known = new Set(settings.names())
+  const { access, keyspaceEvents } = session.server
   if (args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
+  let flags: string | null = null
   for (let i = 2; i < args.count; i += 2) {
-    const name = args.text(i)
-    if (access.isRemote(session.user) && name.toLowerCase() !== KEYSPACE_EVENTS) {
+    if (args.text(i).toLowerCase() === KEYSPACE_EVENTS) flags = args.text(i + 1)
+    else if (access.isRemote(session.user)) {
       access.log.denied(session.client, DEFAULT_USER, 'command', 'config|set')
       throw new ReplyError(`NOPERM without configured users, other machines may set only '${KEYSPACE_EVENTS}'`)
     }
-    if (!known.has(name.toLowerCase()))
-      throw new ReplyError(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`)
+  }
+  setParameters(args, session.server)
+  const setElsewhere = (done: Done<unknown>): void => {
+    if (flags === null) askOthers(call, done)
+    // Members that cannot be reached get the flags later.
+    else keyspaceEvents.set(flags, () => (args.count === 4 ? done(null, null) : askOthers(call, done)))
+  }
+  replyWithResult(call, setElsewhere, replyOk)
+}
+
+/** Sets all parameters or none, as in Redis 7.0. Only checks `notify-keyspace-events`. */
+function setParameters(args: Arguments, { settings }: RespServerState): string {
+  const known = new Set(settings.names())
+  for (let i = 2; i < args.count; i += 2) {
+    if (!known.has(args.text(i).toLowerCase()))
+      throw new ReplyError(`ERR Unknown option or number of arguments for CONFIG SET - '${args.text(i)}'`)
   }
   const wanted = new Map<string, string>()
-  for (let i = 2; i < args.count; i += 2) {
+  for (let i = 2; i + 1 < args.count; i += 2) {
     const name = args.text(i).toLowerCase()
     const value = args.text(i + 1)
     const refusal = wanted.has(name) ? 'duplicate parameter' : settings.refusal(name, value)
@@ -293,11 +311,8 @@ function configSet(call: Call): void {
       throw new ReplyError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${refusal}`)
     wanted.set(name, value)
   }
-  // All parameters are set, or none, as in Redis 7.0.
   for (const [name, value] of wanted) if (name !== KEYSPACE_EVENTS) settings.set(name, value)
-  const flags = wanted.get(KEYSPACE_EVENTS)
-  if (flags === undefined) call.reply.ok()
-  else replyWhen(call, (done) => keyspaceEvents.set(flags, done), replyOk)
+  return ''
 }
 
 function debug(call: Call): void {
