@@ -28,7 +28,7 @@ const SKIPPED = [
   // Scripts that run until SCRIPT KILL, and a user that stays logged in.
   '/.*(SCRIPT KILL|[Tt]imedout|SHUTDOWN NOSAVE).*',
   'Script ACL check',
-  // There are no streams, and the test leaves its subscriber behind.
+  // There are no consumer groups, and the test leaves its subscriber behind.
   'Keyspace notifications: stream events test',
   // Scripts end after 500 ms, and this one needs more on a busy machine.
   'EVAL - cmsgpack pack/unpack smoke test',
