@@ -121,6 +121,13 @@ export const ERRORS = {
     'All keys of an atomic request must be in one slot. Use a hash tag, such as `{user1}`.',
   ),
   VALUE_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'A value is larger than `maxValueBytes`.'),
+  COLLECTION_TOO_LARGE: row(
+    413,
+    'ERR',
+    GRPC_INVALID_ARGUMENT,
+    'no',
+    'The collection would be over the limit of 48 MiB.',
+  ),
   BODY_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body is larger than `maxBodyBytes`.'),
   MEDIA_TYPE_UNSUPPORTED: row(415, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The route does not accept this content type.'),
   REQUEST_TIMEOUT: row(

@@ -24,6 +24,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['node_name', options.name],
         ['availability_zone', options.zone ?? ''],
         ['max_stale_ms', options.maxStaleMs],
+        ['arch_bits', 64],
         ['process_id', process.pid],
         ['os', `${process.platform} ${process.arch}`],
       ],

@@ -434,7 +434,7 @@ export class OperationRunner {
       this.#store.get(operation.key, operation.keyStart, operation.keyEnd, state.nowMs, found, state.slot, state.handle)
     if (!commands.changed) this.#unwritten(returned)
     else if (collection.length === 0) this.#writeTombstone(operation, state, returned)
-    else if (collection.end - collection.start > MAX_COLLECTION_BYTES) return this.#fail('VALUE_TOO_LARGE')
+    else if (collection.end - collection.start > MAX_COLLECTION_BYTES) return this.#fail('COLLECTION_TOO_LARGE')
     else {
       this.#written.setValue(collection.buffer, collection.start, collection.end)
       const delta = !state.live

@@ -114,6 +114,7 @@ test('COMMAND returns the command table', async () => {
     '*2\r\n*-1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n',
   )
   await client.readTo('$5\r\nlimit\r\n:0\r\n*0\r\n')
+  await client.ask('COMMAND LIST FILTERBY PATTERN config|g*', '*1\r\n$10\r\nconfig|get\r\n')
   await client.ask('COMMAND LIST FILTERBY PATTERN MGE*', '*1\r\n$4\r\nmget\r\n')
   client.send('COMMAND DOCS client|id\r\n')
   await client.expect('*2\r\n$9\r\nclient|id\r\n*8\r\n$7\r\nsummary\r\n')

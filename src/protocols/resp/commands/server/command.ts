@@ -217,14 +217,18 @@ function writeDocs(reply: ReplyWriter, each: CommandRow, fullName: string): void
 }
 
 function list({ args, reply, cache }: Call, rows: readonly CommandRow[]): void {
-  let found = rows
+  const all = rows.flatMap((each) => [
+    each,
+    ...subcommandsOf(each).map((child) => ({ ...child, name: `${each.name}|${child.name}` })),
+  ])
+  let found = all
   if (args.count === 5 && args.is(2, 'FILTERBY')) {
     const filter = patternArgument(args, 4, cache.limits)
     const text = args.text(4).toLowerCase()
     if (args.is(3, 'PATTERN'))
-      found = rows.filter((each) => matchesGlob(filter, Buffer.from(each.name), 0, each.name.length, true))
+      found = all.filter((each) => matchesGlob(filter, Buffer.from(each.name), 0, each.name.length, true))
     else if (args.is(3, 'ACLCAT'))
-      found = rows.filter((each) => categoriesOf(each).some((category) => category === text))
+      found = all.filter((each) => categoriesOf(each).some((category) => category === text))
     else if (args.is(3, 'MODULE')) found = []
     else throw new ReplyError(SYNTAX_ERROR)
   } else if (args.count > 2) {
