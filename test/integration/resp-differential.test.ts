@@ -99,7 +99,7 @@ test('arity, flags and keys of all commands match COMMAND INFO', async (context)
       const info = await pair.theirs.ask('COMMAND', 'INFO', row.name)
       const [, arity, flags, first, last, step] = splitInfo(info.toString('latin1'))
       if (!WITH_NEW_OPTION.has(row.name)) assert.is(`${row.arity}`, arity, `${row.name}: arity`)
-      assert.is(row.keys.slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
+      assert.is((row.routedBy ?? row.keys).slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
       if (['string', 'bitmap', 'generic'].includes(row.group))
         assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
     }

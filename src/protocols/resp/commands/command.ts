@@ -84,6 +84,8 @@ export interface CommandRow {
   readonly readsStreams?: true
   /** Which arguments are channels: the first one, all, or all as patterns. */
   readonly channels?: 'first' | 'all' | 'patterns'
+  /** For COMMAND: the positions of shard channels. Cluster clients choose a member by them. */
+  readonly routedBy?: readonly [first: number, last: number, step: number]
   readonly group: CommandGroup
   /** ACL categories in addition to those that follow from the flags and the group. */
   readonly categories?: readonly Category[]

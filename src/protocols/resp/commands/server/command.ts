@@ -130,7 +130,7 @@ function info({ args, reply }: Call, rows: readonly CommandRow[]): void {
 }
 
 function writeInfo(reply: ReplyWriter, each: CommandRow, fullName: string): void {
-  const [first, last, step] = each.keys
+  const [first, last, step] = each.routedBy ?? each.keys
   reply.array(10)
   reply.text(fullName)
   reply.integer(each.arity)

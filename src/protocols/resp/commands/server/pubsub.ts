@@ -16,7 +16,7 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
-import { helpRow, NO_KEY, replyWhen, replyWithResult } from '../builders.ts'
+import { ALL_KEYS, helpRow, NO_KEY, ONE_KEY, replyWhen, replyWithResult } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
 /** Limit for the names of all subscriptions of one client. */
@@ -137,6 +137,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     arity: -2,
     flags: ['pubsub', 'noscript', 'loading', 'stale'],
     keys: NO_KEY,
+    routedBy: ALL_KEYS,
     channels: 'all',
     group: 'pubsub',
     summary: 'Subscribes to shard channels, on any member. They get only the messages of SPUBLISH.',
@@ -150,6 +151,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     arity: -1,
     flags: ['pubsub', 'noscript', 'loading', 'stale'],
     keys: NO_KEY,
+    routedBy: ALL_KEYS,
     group: 'pubsub',
     summary: 'Unsubscribes from shard channels, or from all if none is given.',
     since: '7.0.0',
@@ -162,6 +164,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     arity: 3,
     flags: ['pubsub', 'loading', 'stale', 'fast'],
     keys: NO_KEY,
+    routedBy: ONE_KEY,
     channels: 'first',
     group: 'pubsub',
     summary: 'Same as `PUBLISH` for a shard channel.',
