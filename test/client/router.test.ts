@@ -496,7 +496,7 @@ test('without an acknowledgement mode, nothing is sent, and a server that does n
       await client.get('k')
       assert.equal(server.heard, ['1 GET k'])
     },
-    { ack: 'local' },
+    {},
   )
   await scene(
     (_, peer) => peer.send("-ERR unknown subcommand 'ACK'. Try CLIENT HELP.\r\n"),

@@ -116,7 +116,7 @@ test('the OpenAPI document has the parameter on exactly these routes', async ({ 
       const ack = parameters.find(({ name }) => name === 'ack')
       if (ack === undefined) continue
       told.push(`${method.toUpperCase()} ${path}`)
-      assert.equal(ack.schema, { type: 'string', enum: ['local', 'replica', 'all'], default: 'local' })
+      assert.equal(ack.schema, { type: 'string', enum: ['local', 'replica', 'all'] })
       assert.match(JSON.stringify(responses), /no_replicas.*not_confirmed/s)
     }
   }

@@ -30,7 +30,8 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     responses: [
       {
         status: 200,
-        description: 'The assigned slots are in sync, as far as they fit after a failover, and the member is not stopping.',
+        description:
+          'The assigned slots are in sync, as far as they fit after a failover, and the member is not stopping.',
         contents: [text('OK')],
       },
       {
