@@ -57,8 +57,9 @@ const HEADER_BYTES = 6
 const MIN_POOLED_BYTES = 2048
 
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
-  'grpc.keepalive_time_ms': 2000,
-  'grpc.keepalive_timeout_ms': 1000,
+  'grpc.keepalive_time_ms': 1500,
+  // A longer pause of a member breaks its streams, and writes in flight have an unknown outcome.
+  'grpc.keepalive_timeout_ms': 1500,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
@@ -69,6 +70,9 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.max_send_message_length': MAX_MESSAGE_BYTES + HEADER_BYTES,
   'grpc-node.flow_control_window': WINDOW_BYTES,
 }
+
+/** The member that has dialled replaces a broken stream. Pings of the other one only free it. */
+const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepalive_time_ms': 10_000 }
 
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
@@ -99,7 +103,7 @@ interface Connection {
 }
 
 export class GrpcStreams implements StreamTransport {
-  readonly #server = new grpc.Server(CONNECTION_OPTIONS)
+  readonly #server = new grpc.Server(SERVER_OPTIONS)
   readonly #listener: Server
   readonly #untrusted: UntrustedConnections
   /** By the remote address as gRPC reports it. */
