@@ -76,8 +76,8 @@ export class Failover {
   /** Those of them that need a failover now. */
   #unownedSlots = new SlotSet()
   #round: Round | null = null
-  /** When this member last saw at least half of the members, in ms of the clock. */
-  #sawHalfMs = 0
+  /** Since when this member has seen less than half of the members, in ms of the clock. */
+  #fewSinceMs = Number.POSITIVE_INFINITY
   /** Increases when all failovers are cancelled. */
   #attempt = 0
   #notBeforeMs = 0
@@ -108,7 +108,8 @@ export class Failover {
   }
 
   tick(nowMs: number): void {
-    if (this.#context.view().quorum() !== 'few') this.#sawHalfMs = nowMs
+    const isFew = this.#context.view().quorum() === 'few'
+    this.#fewSinceMs = isFew ? Math.min(nowMs, this.#fewSinceMs) : Number.POSITIVE_INFINITY
     if (this.#context.isFenced()) return
     if (this.#dirty || this.#unownedSlots.size > 0) this.#findUnowned(nowMs)
     if (this.#round !== null) this.#advance(this.#round, nowMs)
@@ -268,7 +269,7 @@ export class Failover {
       const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
       const unowned = table.term(slot) === null
       if (unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs) waits.unknown++
-      else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#sawHalfMs) < MINORITY_WAIT_MS)
+      else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS)
         waits.few++
       else if (this.#yieldsToBetterCopy(round, slot, Math.min(yieldedMs, waitedMs))) waits.better++
       else if ((unowned ? unknownMembers.length > 0 : quorum !== 'most') || round.silent) minoritySlots.add(slot)

@@ -205,7 +205,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: "quorum === 'few' && Math.min(waitedMs, nowMs - this.#sawHalfMs) < MINORITY_WAIT_MS",
+        find: "quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS",
         replace: 'false',
       },
     ],
