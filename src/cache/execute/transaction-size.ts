@@ -3,7 +3,8 @@
  * member must fit into one message, and a transaction cannot be undone.
  *
  * Each value counts with its present size, or the size that earlier operations of the transaction
- * may give it. Costs one lookup for each key that is read.
+ * may give it. Costs one lookup for each key that is read. The results of commands on collections
+ * do not count: most are tiny, whatever the size of the collection. They get the room that is left.
  */
 import { maxFieldResultBytes, writtenFieldsEnd } from '../../model/bit-field.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation, operationRow } from '../operation.ts'
@@ -43,7 +44,8 @@ export function maxResponseBytes(list: readonly Operation[], lengthOf: ValueLeng
     }
     if (returnsEntry(operation)) {
       bytes += keyEnd - keyStart
-      if (code !== Op.Get || (flags & Flag.NoValue) === 0) bytes += sizes.of(key, keyStart, keyEnd)
+      const returnsValue = code === Op.Get ? (flags & Flag.NoValue) === 0 : !isCollectionCommand(operation)
+      if (returnsValue) bytes += sizes.of(key, keyStart, keyEnd)
     }
     switch (code) {
       case Op.Set:
@@ -70,6 +72,10 @@ export function maxResponseBytes(list: readonly Operation[], lengthOf: ValueLeng
     }
   }
   return bytes
+}
+
+export function isCollectionCommand({ code }: Operation): boolean {
+  return code === Op.ReadCollection || code === Op.WriteCollection
 }
 
 /** Whether the outcome may have an entry. */

@@ -10,6 +10,7 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { leaseKey } from '../../model/stored-key.ts'
 import type { Timing } from '../../model/timing.ts'
 import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
+import { isCollectionCommand } from '../execute/transaction-size.ts'
 import {
   isIdempotent,
   type OnOutcome,
@@ -18,6 +19,7 @@ import {
   type Outcome,
   operationRow,
   type Requester,
+  Result,
   usesLease,
 } from '../operation.ts'
 import {
@@ -183,13 +185,23 @@ export function peerRequest(
     const countAt = out.length
     let count = 0
     out.u32(0)
+    let roomBytes = MAX_RESPONSE_BYTES - bytes
     const each: OnOutcome = (index, outcome) => {
-      writeOutcome(out.u32(index), outcome)
+      const { entry } = outcome
+      const resultBytes =
+        entry !== null && isCollectionCommand(operations[index] as Operation) ? entry.valueEnd - entry.valueStart : 0
+      writeOutcome(out.u32(index), resultBytes <= roomBytes ? outcome : leftOut(outcome))
+      if (resultBytes <= roomBytes) roomBytes -= resultBytes
       out.patchU32(countAt, ++count)
     }
     executor.runAll(operations, slot, confirmMs, each, done)
   }
   return Object.assign(parts, { execute, fail })
+}
+
+/** Takes the place of an outcome that does not fit into the response. */
+function leftOut({ written }: Outcome): Outcome {
+  return Object.assign(new Result(), { written, error: written ? 'OUTCOME_UNKNOWN' : 'MESSAGE_TOO_LARGE' })
 }
 
 /**
