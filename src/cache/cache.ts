@@ -73,8 +73,9 @@ export interface AtomicRequest {
   readonly origin: string
   /**
    * Executes operations synchronously with `execute`, which throws a `CacheError` for an operation
-   * over a limit. What was written before an exception stays. `run` is called again if its writes
-   * could not be stored.
+   * over a limit. What was written before an exception stays. With keys of several slots, `run` may
+   * be called several times, also with guessed outcomes. Only the last call counts, so `run` must
+   * have no other effects.
    */
   readonly run: (execute: Execute) => void
   /**

@@ -85,6 +85,19 @@ export const MAX_WAITING_LOCKS = 1000
  */
 export const MAX_LOCKED_KEYS = 10_000
 export const MAX_LOCKED_BYTES = 8 * 1024 * 1024
+/** A larger collection stays at its primary. Higher: fewer round trips, and larger messages. */
+export const MAX_COPIED_COLLECTION_BYTES = 4096
+/**
+ * Rounds of trials after which the collections are fetched instead. Higher: slots stay locked for
+ * longer by a script whose commands differ in each run. Lower: more collections are copied.
+ */
+export const MAX_TRIAL_ROUNDS = 16
+/**
+ * Commands on one collection that get a guess in one run: this many, and so many more for each
+ * result that is known. Higher: fewer rounds, and more commands are tried in vain.
+ */
+export const MIN_GUESSES = 64
+export const GUESS_GROWTH = 3
 /**
  * Interval of attempts of a lock request if no lock ends. Higher: longer waits after a transfer.
  */

@@ -29,6 +29,7 @@ import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { LARGE_VALUE_BYTES, RECORD_ROOM_BYTES } from '../model/large-value.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
+import type { UndoLog } from './undo-log.ts'
 
 /** The largest collection. It must fit into one message between members, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
@@ -61,6 +62,8 @@ export class NoRoomError extends Error {}
 export class Collection {
   /** Whether the store could take this many more bytes. Asked before a large copy is made. */
   mayGrow: (bytes: number) => boolean = () => true
+  /** Gets the bytes of a large collection before they change. */
+  undoLog: UndoLog | null = null
   kind: CollectionKind = ValueKind.List
   isLarge = false
   /** The value is `buffer[start, end)`. Its first `used` bytes are in use. */
@@ -99,6 +102,7 @@ export class Collection {
     this.#setKind(((value[start] as number) & ~LARGE) as CollectionKind)
     this.isLarge = ((value[start] as number) & LARGE) !== 0
     if (this.isLarge) {
+      this.undoLog?.save(value, start, start + LARGE_HEADER_BYTES)
       this.used = uint32At(value, start + USED_AT)
       this.live = uint32At(value, start + LIVE_AT)
       this.content = uint32At(value, start + CONTENT_AT)
@@ -212,6 +216,7 @@ export class Collection {
   allocate(bytes: number): number {
     const at = this.used
     this.#ensure(bytes)
+    this.undoLog?.save(this.buffer, this.start + at, this.start + at + bytes)
     this.buffer.fill(0, this.start + at, this.start + at + bytes)
     this.#hasAllocated = true
     this.used += bytes

@@ -22,6 +22,7 @@ import {
   stringEnd,
   uint32At,
 } from './item-encoding.ts'
+import type { UndoLog } from './undo-log.ts'
 
 /** The usual capacity of a leaf. A change moves half of this, and a scan steps over the items. */
 export const LEAF_BYTES = 1024
@@ -56,6 +57,7 @@ interface Memory {
   readonly isLarge: boolean
   readonly smallStart: number
   smallItems: number
+  readonly undoLog: UndoLog | null
   reserve(bytes: number): void
   allocate(bytes: number): number
   allocateLeaf(capacity: number): number
@@ -474,6 +476,9 @@ export class Sequence {
       const entry = this.#entryAt(leaf)
       this.#leafStart = collection.start + uint32At(collection.buffer, entry + AT)
       this.#leafEnd = this.#leafStart + uint32At(collection.buffer, entry + LENGTH)
+      // Items change only in the present leaf and in new blocks.
+      collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.leafBytes)
+      collection.undoLog?.save(collection.buffer, entry, entry + DIRECTORY_ENTRY_BYTES)
     } else {
       this.#leafStart = collection.smallStart
       this.#leafEnd = collection.start + collection.used
@@ -725,6 +730,7 @@ export class Sequence {
     const at = collection.allocateLeaf(capacity)
     const entry = this.#entryAt(position)
     const { buffer } = collection
+    collection.undoLog?.save(buffer, entry, this.#entryAt(leaves + 1))
     buffer.copyWithin(entry + DIRECTORY_ENTRY_BYTES, entry, this.#entryAt(leaves))
     putUint32(buffer, entry + AT, at)
     putUint32(buffer, entry + LENGTH, 0)
@@ -741,6 +747,7 @@ export class Sequence {
     for (let leaf = position; leaf < end; leaf++) collection.free(this.#ofLeaf(leaf, CAPACITY))
     // The first leaf begins at hash 0.
     const hash = uint32At(buffer, entry + HASH)
+    collection.undoLog?.save(buffer, entry, this.#entryAt(this.#field(LEAVES)))
     buffer.copyWithin(entry, this.#entryAt(end), this.#entryAt(this.#field(LEAVES)))
     this.#setField(LEAVES, this.#field(LEAVES) - (end - position))
     if (position === 0) putUint32(buffer, entry + HASH, hash)

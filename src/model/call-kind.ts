@@ -67,6 +67,7 @@ export const CallKind = {
   Unlock: 33,
   Export: 35,
   Count: 36,
+  Try: 43,
   InvalidateTags: 39,
   MemberStats: 40,
   Decommission: 41,

@@ -15,8 +15,8 @@ interface Member {
   readonly clients: RawClient[]
 }
 
-/** Sends a command, and returns its reply with spaces for line ends. */
-export type Say = (command: string) => Promise<string>
+/** Sends a command and further `words`, and returns its reply with spaces for line ends. */
+export type Say = (command: string, ...words: string[]) => Promise<string>
 
 export class SimulatedResp {
   readonly run: Cluster
@@ -59,8 +59,8 @@ export class SimulatedResp {
     const { ports, clients } = this.#members.get(this.run.instance(name)) as Member
     const client = await RawClient.connect({ host: '127.0.0.1', port: (await ports)[port === 'cluster' ? 1 : 0] })
     clients.push(client)
-    return async (command) => {
-      const reply = await this.#during(client.ask(...command.split(' ')))
+    return async (command, ...words) => {
+      const reply = await this.#during(client.ask(...command.split(' '), ...words))
       return reply.toString('latin1').replaceAll('\r\n', ' ').trim()
     }
   }

@@ -90,7 +90,7 @@ export class OperationRunner {
   readonly #old = new Entry()
   readonly #oldBytes = Buffer.allocUnsafeSlow(OLD_BYTES)
   readonly #result = new Result()
-  readonly #commands = new CommandRunner()
+  readonly #commands: CommandRunner
   /** The strings that a command returns, as the value of an entry. */
   readonly #returned = new Entry()
   readonly #delta = new Delta()
@@ -103,7 +103,9 @@ export class OperationRunner {
     name: () => string,
     maxValueBytes: number,
     removalOf: (key: Buffer) => Removal = () => ({ reason: null, ms: 0 }),
+    commands: CommandRunner = new CommandRunner(),
   ) {
+    this.#commands = commands
     this.#removalOf = removalOf
     this.#store = store
     this.#ownership = ownership

@@ -7,7 +7,9 @@
  * the first primary than at the others.
  *
  * 2. The primaries return the entries. The operations are executed on them here, in one turn. If
- * the result needs more memory at a primary that is full, nothing is written anywhere.
+ * the result needs more memory at a primary that is full, nothing is written anywhere. Large
+ * collections stay at their primaries. These try the commands, and the operations are executed
+ * again with the results (`remote-collection.ts`).
  *
  * 3. The primaries get what was written, apply it and release the locks.
  *
@@ -22,13 +24,21 @@ import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
 import { unchangedError } from '../execute/executor.ts'
-import { OperationRunner } from '../execute/operation-runner.ts'
+import type { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, type Requester } from '../operation.ts'
-import { HALF_CLOSE_MS, LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
-import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
+import {
+  HALF_CLOSE_MS,
+  LOCK_MS,
+  MAX_LOCK_WAIT_MS,
+  MAX_LOCKED_KEYS,
+  MAX_TRIAL_ROUNDS,
+  TRANSACTION_RETRY_MS,
+} from '../options.ts'
+import { LOCK, type Reply, TRY, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
-import { LockedEntries } from './locked-entries.ts'
+import { LockedEntries, LockedRunner } from './locked-entries.ts'
+import type { RemoteCollection } from './remote-collection.ts'
 import type { LockResponse, SlotLocks } from './slot-locks.ts'
 
 export interface CrossSlotRequest {
@@ -37,7 +47,7 @@ export interface CrossSlotRequest {
   readonly ack: AckMode
   readonly requester: Requester | null
   readonly timing: Timing | null
-  /** Executes operations on these keys. Called again if nothing could be written. */
+  /** Executes operations on these keys. May be called several times: the last call counts. */
   readonly run: (operations: OperationRunner) => void
   /** Called once, at the latest after the timeout. */
   readonly done: (error: CacheError | null) => void
@@ -48,6 +58,8 @@ interface Attempt {
   readonly deadlineMs: number
   /** When the first lock was known to be granted. It ends `LOCK_MS` after it was granted. */
   lockedMs: number
+  /** Rounds of trials so far. */
+  rounds: number
   readonly number: number
   /** By the names of the primaries, in the order of locking. */
   readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
@@ -81,7 +93,7 @@ export class CrossSlotTransactions {
   }
 
   #attempt(request: CrossSlotRequest, deadlineMs: number): void {
-    const { ownership, clock, forwardTimeoutMs, hybrid, limits, name, store } = this.#context
+    const { ownership, clock, forwardTimeoutMs, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
       request.done(
         new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`),
@@ -95,20 +107,58 @@ export class CrossSlotTransactions {
       return
     }
     const entries = new LockedEntries(store, ownership)
-    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, number: ++this.#lastNumber, keys, entries }
-    this.#lock(attempt, 0, () => {
-      const abandoned = request.requester?.gone === true && clock.now() >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
-      // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
-      if (abandoned || clock.now() - attempt.lockedMs > LOCK_MS / 2) this.#abort(attempt, attempt.keys.length, null)
+    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, rounds: 0, number: ++this.#lastNumber, keys, entries }
+    this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
+  }
+
+  /** Runs the operations while all locks are held. */
+  #execute(attempt: Attempt, operations: OperationRunner): void {
+    const { clock, forwardTimeoutMs } = this.#context
+    const { request, deadlineMs, entries, keys } = attempt
+    const startedMs = clock.now()
+    const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
+    // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
+    if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2 || (attempt.rounds > 0 && startedMs >= deadlineMs)) {
+      this.#abort(attempt, keys.length, null)
+      return
+    }
+    request.timing?.enter('execute')
+    entries.beginRun()
+    request.run(operations)
+    const { guessed } = entries
+    // The next attempt would take as long.
+    const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
+    if (isTooSlow && (entries.hasWrites || guessed.length > 0)) this.#abort(attempt, keys.length, tooSlow())
+    else if (guessed.length > 0) this.#try(attempt, guessed, () => this.#execute(attempt, operations))
+    else if (entries.needsMissingMemory) this.#abort(attempt, keys.length, unchangedError('OUT_OF_MEMORY'))
+    else this.#commit(attempt)
+  }
+
+  /** Gets what the last run has guessed. All primaries are called, which renews their locks. */
+  #try(attempt: Attempt, guessed: readonly RemoteCollection[], done: () => void): void {
+    const fetches = ++attempt.rounds > MAX_TRIAL_ROUNDS
+    const sentMs = this.#context.clock.now()
+    attempt.request.timing?.enter('forward')
+    const ask = ([name, keys]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
+      const slots = new Set(keys.map((key) => slotOf(key)))
+      const own = guessed.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
+      const request = { number: attempt.number, trials: own.map((collection) => collection.request(fetches)) }
+      const answered: CallDone<ValueOf<typeof TRY.response>> = (_failure, reply) => {
+        if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
+        else {
+          for (const [i, response] of reply.entries()) own[i]?.received(response)
+          asked()
+        }
+      }
+      if (name === this.#context.name()) answered(null, this.#locks.try(name, request))
+      else this.#calls.call(name, TRY, request, LOCK_MS, answered, true)
+    }
+    gather(attempt.keys, ask, (results) => {
+      if (results.some((result) => result !== undefined))
+        this.#abort(attempt, attempt.keys.length, results.find((result) => result instanceof CacheError) ?? null)
       else {
-        const startedMs = clock.now()
-        request.timing?.enter('execute')
-        request.run(new OperationRunner(entries, entries, hybrid, name, limits.maxValueBytes))
-        // The next attempt would take as long.
-        const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
-        if (isTooSlow && entries.hasWrites) this.#abort(attempt, attempt.keys.length, tooSlow())
-        else if (entries.needsMissingMemory) this.#abort(attempt, attempt.keys.length, unchangedError('OUT_OF_MEMORY'))
-        else this.#commit(attempt)
+        attempt.lockedMs = sentMs
+        done()
       }
     })
   }
@@ -170,7 +220,7 @@ export class CrossSlotTransactions {
     const { request, number, keys, entries } = attempt
     const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
     request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
-    const written = [...entries.written].map((entry) => ({ entry, event: entry.event, origin: entry.origin }))
+    const { written } = entries
     const commit = ([name, own]: Attempt['keys'][number], done: (results: Reply<void>[]) => void): void => {
       const slots = new Set(own.map((key) => slotOf(key)))
       const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))

@@ -3,15 +3,22 @@
  *
  * It takes the place of the store and of replication for `Operations`: reads find the entries that
  * the primaries have sent, and writes stay here until the primaries get them with the release of
- * their locks. Only declared keys exist.
+ * their locks. Only declared keys exist. A large collection has a placeholder
+ * (`remote-collection.ts`), and its writes are deltas.
  */
+import { NO_BYTES } from '../../lib/bytes.ts'
 import { AtomicUnit } from '../../model/atomic-unit.ts'
-import { Entry } from '../../model/entry.ts'
+import { Delta } from '../../model/delta.ts'
+import { Entry, isCollection } from '../../model/entry.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Version } from '../../model/version.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
+import type { Context } from '../context.ts'
+import { OperationRunner } from '../execute/operation-runner.ts'
+import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
-import type { Locked } from '../remote/call-table.ts'
+import type { Locked, LockedWrite } from '../remote/call-table.ts'
+import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
 /** The memory of an entry in addition to its key and value, for OBJECT. */
 const ENTRY_OVERHEAD_BYTES = 64
@@ -21,13 +28,17 @@ export class LockedEntries
     Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
     Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
 {
-  /** By key, as latin1. */
+  readonly commands: RemoteCommands = new RemoteCommands()
+  /** By key, as latin1: the entries before the transaction, and in this run. */
+  readonly #locked = new Map<string, Entry>()
   readonly #entries = new Map<string, Entry>()
-  readonly #written = new Map<string, Entry>()
+  readonly #remote = new Map<string, RemoteCollection>()
+  /** The last entry of a key, or all deltas of a remote collection. */
+  readonly #written = new Map<string, LockedWrite[]>()
   /** Nothing follows it: each primary makes a unit of its own entries. */
   readonly unit: AtomicUnit = new AtomicUnit()
-  /** For each primary that is full: the size of its entries, and its slots. */
-  readonly #full: { readonly bytes: number; readonly slots: ReadonlySet<number> }[] = []
+  /** The slots of each primary that is full. */
+  readonly #full: ReadonlySet<number>[] = []
   readonly #missing = new Map<string, Version>()
   /** Only the primary of a key can give it a version that lasts. */
   readonly missing: Store['missing'] = {
@@ -63,28 +74,52 @@ export class LockedEntries
     return this.#written.size > 0
   }
 
-  /** The entries that were written, the last one of each key. */
-  get written(): IterableIterator<Entry> {
-    return this.#written.values()
+  get written(): LockedWrite[] {
+    return [...this.#written.values()].flat()
+  }
+
+  /** The collections for which this run has used a guess. If there are any, it does not count. */
+  get guessed(): RemoteCollection[] {
+    return [...this.#remote.values()].filter(({ isGuessed }) => isGuessed)
   }
 
   /** Whether the writes need more memory at a primary that is full. O(entries) for each of them. */
   get needsMissingMemory(): boolean {
-    const entries = this.#full.length === 0 ? [] : [...this.#entries.values()]
-    const isIn = (slots: ReadonlySet<number>, { key, keyStart, keyEnd }: Entry): boolean =>
-      slots.has(slotOf(key, keyStart, keyEnd))
-    return this.#full.some(({ bytes, slots }) => valueBytesOf(entries.filter((entry) => isIn(slots, entry))) > bytes)
+    const grows = (slots: ReadonlySet<number>): boolean =>
+      valueBytesIn(slots, this.#entries) > valueBytesIn(slots, this.#locked)
+    return this.commands.lacksMemory || this.#full.some(grows)
   }
 
   /** The response of the primary of `keys`. Its entries own their bytes. */
-  addLocked({ entries, leases, missing, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+  addLocked({ entries, remote, leases, missing, behind, isFull }: Locked, keys: readonly Buffer[]): void {
     for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
-    if (isFull)
-      this.#full.push({ bytes: valueBytesOf([...entries, ...leases]), slots: new Set(keys.map((key) => slotOf(key))) })
+    if (isFull) this.#full.push(new Set(keys.map((key) => slotOf(key))))
     for (const slot of behind) this.#behind.add(slot)
     this.#hasLeases ||= leases.length > 0
-    for (const entry of [...entries, ...leases])
-      this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
+    for (const entry of [...entries, ...leases]) this.#locked.set(nameOf(entry), entry)
+    for (const { entry, bytes } of remote) {
+      const collection = new RemoteCollection(entry, bytes)
+      this.#locked.set(nameOf(entry), entry)
+      this.#remote.set(nameOf(entry), collection)
+      this.commands.collections.set(entry.value, collection)
+    }
+  }
+
+  /** Forgets the writes of the last run. */
+  beginRun(): void {
+    this.#entries.clear()
+    this.#written.clear()
+    this.commands.lacksMemory = false
+    for (const collection of this.#remote.values()) collection.beginRun()
+    for (const [name, entry] of this.#locked) {
+      const mayChangeInPlace = isCollection(entry.kind) && !this.commands.collections.has(entry.value)
+      this.#entries.set(name, mayChangeInPlace ? entry.copy() : entry)
+    }
+  }
+
+  /** The collection that this key has a placeholder for. */
+  remoteAt({ key, keyStart, keyEnd }: Operation): RemoteCollection | undefined {
+    return this.commands.collections.get(this.#entries.get(key.toString('latin1', keyStart, keyEnd))?.value ?? NO_BYTES)
   }
 
   mayHaveLeases(): boolean {
@@ -104,9 +139,10 @@ export class LockedEntries
 
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null {
     const found = new Entry()
-    return this.get(key, start, end, nowMs, found)
-      ? { bytes: found.bytes + ENTRY_OVERHEAD_BYTES, idleMs: 0, frequency: null }
-      : null
+    if (!this.get(key, start, end, nowMs, found)) return null
+    const remoteBytes = this.commands.collections.get(found.value)?.bytes
+    const valueBytes = remoteBytes === undefined ? 0 : remoteBytes - found.value.length
+    return { bytes: found.bytes + valueBytes + ENTRY_OVERHEAD_BYTES, idleMs: 0, frequency: null }
   }
 
   /** `needsMissingMemory` decides when all writes are known. */
@@ -122,15 +158,57 @@ export class LockedEntries
     return true
   }
 
-  write(entry: Entry): 'applied' {
-    const copy = entry.copy()
-    this.#entries.set(copy.key.toString('latin1'), copy)
-    this.#written.set(copy.key.toString('latin1'), copy)
+  write(entry: Entry, _slot: number, _handle?: unknown, delta?: Delta): 'applied' {
+    const name = nameOf(entry)
+    const { event, origin, value, valueStart, valueEnd } = entry
+    const withoutValue = (): Entry => entry.copy(false).copyTags(entry)
+    const isInPlace = delta !== undefined && value === this.#entries.get(name)?.value
+    const copy = isInPlace ? withoutValue().setValue(value, valueStart, valueEnd) : entry.copy()
+    this.#entries.set(name, copy)
+    const earlier = this.#written.get(name) ?? []
+    if (delta === undefined || !this.#remote.has(name) || earlier[0]?.delta === null)
+      this.#written.set(name, [{ entry: copy, event, origin, delta: null }])
+    else {
+      const command = Buffer.from(delta.command.subarray(delta.start, delta.end))
+      earlier.push({ entry: withoutValue(), event, origin, delta: new Delta().set(delta, command, 0, command.length) })
+      this.#written.set(name, earlier)
+    }
     return 'applied'
   }
 }
 
+/** Executes operations on locked entries. */
+export class LockedRunner extends OperationRunner {
+  readonly #entries: LockedEntries
+
+  constructor(entries: LockedEntries, { hybrid, name, limits }: Context) {
+    super(entries, entries, hybrid, name, limits.maxValueBytes, undefined, entries.commands)
+    this.#entries = entries
+  }
+
+  override run(operation: Operation, slot: number): Outcome {
+    const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
+    if (remote === undefined) return super.run(operation, slot)
+    remote.needValue()
+    // The guess is that the key is missing.
+    return new Result()
+  }
+}
+
+/** Whether the operation returns or copies a whole collection. */
+function needsItems({ code, flags }: Operation): boolean {
+  if (operationRow(code)?.twoKeys) return true
+  return code === Op.Get && (flags & (Flag.AnyType | Flag.NoValue)) === Flag.AnyType
+}
+
+function nameOf({ key, keyStart, keyEnd }: Entry): string {
+  return key.toString('latin1', keyStart, keyEnd)
+}
+
 /** Without tombstones, which a full store evicts. */
-function valueBytesOf(entries: readonly Entry[]): number {
-  return entries.reduce((sum, entry) => sum + (entry.tombstone ? 0 : entry.bytes), 0)
+function valueBytesIn(slots: ReadonlySet<number>, entries: ReadonlyMap<string, Entry>): number {
+  let sum = 0
+  for (const { key, keyStart, keyEnd, tombstone, bytes } of entries.values())
+    if (!tombstone && slots.has(slotOf(key, keyStart, keyEnd))) sum += bytes
+  return sum
 }

@@ -4,16 +4,21 @@
  * Another member locks slots, gets the entries of its keys, and releases the locks with the entries
  * that it has written. They are applied as one atomic unit, which the other member has
  * admitted for all primaries. A locked slot executes no other request, and is not transferred.
- * Requests and further locks for it wait. A lock ends after `LOCK_MS` at the latest, and its owner
+ * Requests and further locks for it wait. A lock ends after `LOCK_MS` without a call, and its owner
  * can no longer write.
+ *
+ * Large collections are not sent. The other member has commands tried on them, which renews its
+ * locks, and sends their changes as deltas.
  */
 
+import { MAX_COLLECTION_BYTES, Trial } from '../../collections/index.ts'
 import { coalesced, type Timer } from '../../lib/clock.ts'
 import type { ValueOf } from '../../lib/layout.ts'
-import { Entry } from '../../model/entry.ts'
+import { Entry, isCollection } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import { leaseKey } from '../../model/stored-key.ts'
+import { compareVersions, type Version } from '../../model/version.ts'
 import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
@@ -21,12 +26,21 @@ import { AckMode } from '../operation.ts'
 import {
   LOCK_MS,
   LOCK_RETRY_MS,
+  MAX_COPIED_COLLECTION_BYTES,
   MAX_LOCK_WAIT_MS,
   MAX_LOCKED_BYTES,
   MAX_LOCKED_KEYS,
   MAX_WAITING_LOCKS,
 } from '../options.ts'
-import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
+import {
+  LOCK,
+  type Locked,
+  type LockedWrite,
+  type Reply,
+  TRY,
+  type TrialResponse,
+  UNLOCK,
+} from '../remote/call-table.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
 
 /** Fetches of single keys end within this time. */
@@ -46,11 +60,15 @@ interface LockRequest {
 interface Lock {
   readonly slots: ReadonlySet<number>
   timer: Timer
+  /** Size of the collections that were sent on request. */
+  fetchedBytes: number
 }
 
 export class SlotLocks {
   readonly #context: Context
   readonly #disk: DiskWait
+  readonly #commands = new Trial()
+  readonly #found = new Entry()
   /** By member and number. */
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
@@ -62,9 +80,11 @@ export class SlotLocks {
     this.#context = context
     this.#disk = new DiskWait(context.store)
     this.#onUnlocked = onUnlocked
+    this.#commands.collection.mayGrow = (bytes) => context.store.mayGrow(bytes, context.hybrid.physicalMs())
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond, from) => this.lock(from, request, respond))
+    calls.handle(TRY, (request, respond, from) => respond(this.try(from, request)))
     calls.handle(UNLOCK, (request, respond, from) => this.unlock(from, request, respond))
   }
 
@@ -99,7 +119,7 @@ export class SlotLocks {
     const incomplete = [...slots].filter((slot) => ownership.admission(slot) === 'fetch')
     ownership.lockSlots(slots)
     const { clock } = this.#context
-    const lock: Lock = { slots, timer: clock.after(FETCH_MS + LOCK_MS, () => this.#release(id)) }
+    const lock: Lock = { slots, timer: clock.after(FETCH_MS + LOCK_MS, () => this.#release(id)), fetchedBytes: 0 }
     this.#locks.set(id, lock)
     const keysOf = (slot: number): Buffer[] => request.keys.filter((key) => slotOf(key) === slot)
     const fetch = (slot: number, done: (nothing?: undefined) => void): void =>
@@ -109,20 +129,30 @@ export class SlotLocks {
         respond('refused')
         return
       }
-      lock.timer.cancel()
-      lock.timer = clock.after(LOCK_MS, () => this.#release(id))
+      this.#renew(id, lock)
       this.#respond(request)
     })
     return true
+  }
+
+  #renew(id: string, lock: Lock): void {
+    lock.timer.cancel()
+    lock.timer = this.#context.clock.after(LOCK_MS, () => this.#release(id))
   }
 
   #respond({ id, keys, slots, respond }: LockRequest): void {
     const { hybrid, ownership, store } = this.#context
     const isFull = !store.hasRoom(hybrid.physicalMs())
     const found = new Entry()
+    const remote: Locked['remote'][number][] = []
     let bytes = 0
     const copyOf = (key: Buffer): Entry[] => {
       if (!store.peek(key, 0, key.length, found)) return []
+      const valueBytes = found.valueEnd - found.valueStart
+      if (isCollection(found.kind) && valueBytes > MAX_COPIED_COLLECTION_BYTES) {
+        remote.push({ entry: found.copy(false).copyTags(found), bytes: valueBytes })
+        return []
+      }
       bytes += found.bytes
       return bytes > MAX_LOCKED_BYTES ? [] : [found.copy()]
     }
@@ -134,16 +164,74 @@ export class SlotLocks {
       return version === null ? [] : [{ key, ...version }]
     })
     const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, missing, behind, isFull })
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, remote, leases, missing, behind, isFull })
     else {
       this.#release(id)
-      respond(
-        new CacheError(
-          'MESSAGE_TOO_LARGE',
-          `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`,
-        ),
-      )
+      respond(tooLarge('entries', MAX_LOCKED_BYTES))
     }
+  }
+
+  /** See `TRY`. `from` may be this member. */
+  try(from: string, { number, trials }: ValueOf<typeof TRY.request>): ValueOf<typeof TRY.response> {
+    const id = `${from} ${number}`
+    const lock = this.#locks.get(id)
+    if (lock === undefined) return 'refused'
+    this.#renew(id, lock)
+    const { hybrid, store } = this.#context
+    const isFull = trials.length > 0 && !store.hasRoom(hybrid.physicalMs())
+    this.#commands.nowMs = hybrid.physicalMs()
+    const responses: TrialResponse[] = []
+    let leftBytes = MAX_LOCKED_BYTES
+    for (const { key, earlier, commands, ...version } of trials) {
+      if (leftBytes <= 0) break
+      const found = this.#collectionOf(key, version)
+      if (found === null) return 'refused'
+      if (commands.length === 0) {
+        const value = found.valueBytes()
+        leftBytes -= value.length
+        lock.fetchedBytes += value.length
+        if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
+        responses.push({ value: Buffer.from(value), tried: [] })
+        continue
+      }
+      const tried = this.#commands.tryAll(found, earlier, commands, { isFull, maxResultBytes: leftBytes })
+      for (const { results } of tried) leftBytes -= results.length
+      responses.push({ value: null, tried })
+    }
+    return responses
+  }
+
+  /**
+   * The stored entry, if it still has this version and its value. A lock does not prevent an
+   * eviction, an invalidation or a merge.
+   */
+  #collectionOf(key: Buffer, version: Version): Entry | null {
+    const found = this.#found
+    const isSame = this.#context.store.peek(key, 0, key.length, found) && compareVersions(found, version) === 0
+    return isSame && isCollection(found.kind) && found.valueEnd > found.valueStart ? found : null
+  }
+
+  /** Whether a collection is gone that deltas need, and would not have expired after them. */
+  #lacksCollection(writes: readonly LockedWrite[]): boolean {
+    const nowMs = this.#context.hybrid.physicalMs()
+    const deltas = writes.filter(({ delta }) => delta !== null)
+    return [...Map.groupBy(deltas, ({ entry }) => entry.keyBytes().toString('latin1')).values()].some((ofKey) => {
+      const [{ entry, delta }] = ofKey as [LockedWrite]
+      return ofKey.at(-1)?.entry.isLive(nowMs) && this.#collectionOf(entry.keyBytes(), delta as Version) === null
+    })
+  }
+
+  #write({ entry, event, origin, delta }: LockedWrite, slot: number): ReturnType<Context['ownership']['write']> {
+    entry.event = event
+    entry.origin = origin
+    this.#context.hybrid.observe(entry)
+    if (delta === null) return this.#context.ownership.write(entry, slot)
+    // An earlier write of the unit may have evicted the collection.
+    const found = this.#collectionOf(entry.keyBytes(), delta)
+    if (found === null || !this.#commands.follow(delta, found)) return 'stale'
+    const { buffer, start, end, growthBytes } = this.#commands.collection
+    delta.growthBytes = growthBytes
+    return this.#context.ownership.write(entry.setValue(buffer, start, end), slot, undefined, delta)
   }
 
   /** See `UNLOCK`. `from` may be this member. */
@@ -162,7 +250,7 @@ export class SlotLocks {
       clock.after(LOCK_RETRY_MS, () => this.unlock(from, { number, ack, ackMs, writes: kept }, respond))
       return
     }
-    if (!isValid) {
+    if (!isValid || this.#lacksCollection(writes)) {
       this.#release(id)
       respond('refused')
       return
@@ -170,13 +258,10 @@ export class SlotLocks {
     const written = new Set<number>()
     let full = false
     store.unit.run('admitted', () => {
-      for (const { entry, event, origin } of writes) {
-        const slot = slotOf(entry.key, entry.keyStart, entry.keyEnd)
+      for (const write of writes) {
+        const slot = slotOf(write.entry.key, write.entry.keyStart, write.entry.keyEnd)
         if (!lock.slots.has(slot)) continue
-        entry.event = event
-        entry.origin = origin
-        this.#context.hybrid.observe(entry)
-        if (ownership.write(entry, slot) === 'full') full = true
+        if (this.#write(write, slot) === 'full') full = true
         else written.add(slot)
       }
     })
@@ -218,4 +303,8 @@ export class SlotLocks {
       else if (!this.#try(request)) this.#wait(request)
     }
   }
+}
+
+function tooLarge(what: string, limitBytes: number): CacheError {
+  return new CacheError('MESSAGE_TOO_LARGE', `the ${what} of the transaction are over the limit of ${limitBytes} bytes`)
 }

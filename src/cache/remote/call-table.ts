@@ -7,6 +7,7 @@
  * its end.
  */
 
+import type { TriedCommand } from '../../collections/index.ts'
 import {
   block,
   bool,
@@ -25,16 +26,19 @@ import {
   type ValueOf,
 } from '../../lib/layout.ts'
 import { CallKind } from '../../model/call-kind.ts'
+import { Delta } from '../../model/delta.ts'
+import { decodeDelta, encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type ErrorCode } from '../../model/errors.ts'
 import { decodeRule, encodeRule } from '../../model/invalidation-rule.ts'
+import type { EventCode } from '../../model/key-event.ts'
 import type { Removal } from '../../model/removal-reason.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { ScanQuery } from '../cache.ts'
 import type { Call } from './member-calls.ts'
-import { ResponseStatus, readError, writeError } from './operation-messages.ts'
+import { errorCode, ResponseStatus, readError, writeError } from './operation-messages.ts'
 
 function call<Q, R>(kind: CallKind, request: Layout<Q>, response: Layout<R>): Call<Q, R> {
   return { kind, request, response }
@@ -151,6 +155,8 @@ export const WAIT = call(
 
 const locked = struct({
   entries: list(u32, entry),
+  /** Collections that stay at the primary: their entries without a value, and its size. */
+  remote: list(u32, struct({ entry, bytes: u32 })),
   leases: list(u32, entry),
   /** The versions of watched keys without a value. */
   missing: list(u32, struct({ key: block, ms: u48, counter: u16, writer: text })),
@@ -170,13 +176,57 @@ export const LOCK = call(
   struct({ number: u48, waitMs: u32, ack: u8, keys: list(u32, block) }),
   reply(locked),
 )
+
+/** Without commands, a request for the value. The version is the one that `LOCK` has returned. */
+const trialRequest = struct({
+  key: block,
+  ms: u48,
+  counter: u16,
+  writer: text,
+  earlier: list(u32, block),
+  commands: list(u32, block),
+})
+export type TrialRequest = ValueOf<typeof trialRequest>
+
+const triedCommand = struct<TriedCommand>({
+  error: nullable<ErrorCode>({ write: text.write, read: (reader) => errorCode(reader.text()) }),
+  count: f64,
+  results: block,
+  changed: bool,
+  event: { write: u8.write, read: (reader) => reader.u8() as EventCode },
+  effect: nullable(block),
+  emptied: bool,
+})
+/** `tried` may end before the last command. */
+const trialResponse = struct({ value: nullable(block), tried: list(u32, triedCommand) })
+export type TrialResponse = ValueOf<typeof trialResponse>
+
+/**
+ * Tries commands on locked collections without changing them, and renews the locks. The response
+ * may end before the last collection. Refused if the locks have ended or a collection is gone.
+ */
+export const TRY = call(
+  CallKind.Try,
+  struct({ number: u48, trials: list(u32, trialRequest) }),
+  reply(list(u32, trialResponse)),
+)
+
+/** With a delta, the entry has no value. */
+const lockedWrite = struct({
+  entry,
+  event: u8,
+  origin: text,
+  delta: nullable<Delta>({ write: encodeDelta, read: (reader) => decodeDelta(reader, new Delta()) }),
+})
+export type LockedWrite = ValueOf<typeof lockedWrite>
+
 /**
  * Writes entries, releases the locks, and waits `ackMs` for the replicas. Refused, without any
- * write, if the locks have ended.
+ * write, if the locks have ended or a collection is gone.
  */
 export const UNLOCK = call(
   CallKind.Unlock,
-  struct({ number: u48, ack: u8, ackMs: u32, writes: list(u32, struct({ entry, event: u8, origin: text })) }),
+  struct({ number: u48, ack: u8, ackMs: u32, writes: list(u32, lockedWrite) }),
   reply(nothing),
 )
 

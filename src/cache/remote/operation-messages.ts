@@ -348,6 +348,6 @@ export function readError(reader: ByteReader): CacheError {
   return new CacheError(errorCode(reader.text()), reader.block().toString())
 }
 
-function errorCode(text: string): ErrorCode {
+export function errorCode(text: string): ErrorCode {
   return Object.hasOwn(ERRORS, text) ? (text as ErrorCode) : 'INTERNAL'
 }

@@ -91,6 +91,7 @@ export class AtomicCommands {
     }
     const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
     let result: Result = FAILED
+    const effects: ScriptUnit['effects'] = []
     cache.atomically({
       keys: [],
       storedKeys: keys,
@@ -102,7 +103,9 @@ export class AtomicCommands {
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        result = this.#guarded(() => this.#execute(call, cache, { execute, database: session.database, spansSlots }))
+        const unit = { execute, database: session.database, spansSlots, effects }
+        effects.length = 0
+        result = this.#guarded(() => this.#execute(call, cache, unit))
       },
       encode: () => encodeCall(call),
       onResult: (received) => {
@@ -110,6 +113,7 @@ export class AtomicCommands {
       },
       done: (error) => {
         try {
+          runEffects(effects, error)
           if (error !== null) done(error, null)
           else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
           else done(null, result === KEYS_CHANGED ? null : result)
@@ -122,7 +126,7 @@ export class AtomicCommands {
 
   /** Executes a request of another member. `cache` and `execute` are those of `database`. */
   serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
-    const unit = { execute, database, spansSlots: false }
+    const unit = { execute, database, spansSlots: false, effects: [] }
     return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
@@ -162,6 +166,11 @@ export class AtomicCommands {
       return one
     })
   }
+}
+
+/** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
+export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
+  if (error?.row.touched !== 'no') for (const effect of effects) effect()
 }
 
 /** Copies of the client's keys. */

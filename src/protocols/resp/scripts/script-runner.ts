@@ -18,11 +18,18 @@ import {
   type ScriptEngine,
   type ScriptInput,
 } from '../../../scripting/index.ts'
+import { checkChannel } from '../commands/arguments/name-argument.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
-import { type AtomicCommands, COMMANDS_REQUEST, executeCommand, type ServeScript } from '../execute/atomic-commands.ts'
+import {
+  type AtomicCommands,
+  COMMANDS_REQUEST,
+  executeCommand,
+  runEffects,
+  type ServeScript,
+} from '../execute/atomic-commands.ts'
 import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
 import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
@@ -50,6 +57,8 @@ interface Atomic {
   readonly execute: Execute
   /** Whether the script may use the key in argument `i`. */
   readonly mayUse: (args: Arguments, i: number) => boolean
+  /** `null` unless the script may run several times. */
+  readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
 
 /** What the commands of a script depend on. */
@@ -90,6 +99,7 @@ const STAR = 0x2a
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
+const WAITS = 'ERR This Redis command waits for other members and is not allowed from script with keys'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
@@ -104,7 +114,13 @@ export class ScriptRunner implements Scripts {
     cache.handleAtomic((request, keys, execute, database) => {
       if (request[0] === COMMANDS_REQUEST)
         return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
-      return this.#serve(request, keys, { execute, database, spansSlots: false, time: { startedMs: null } })
+      return this.#serve(request, keys, {
+        execute,
+        database,
+        spansSlots: false,
+        time: { startedMs: null },
+        effects: [],
+      })
     })
   }
 
@@ -200,6 +216,7 @@ export class ScriptRunner implements Scripts {
 
   #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer) => void): void {
     let reply = NO_BYTES
+    const effects: ScriptUnit['effects'] = []
     const slot = slotOfClientKey(keys[0] as Buffer)
     const spansSlots = keys.some((key) => slotOfClientKey(key) !== slot)
     session.cache.atomically({
@@ -210,20 +227,25 @@ export class ScriptRunner implements Scripts {
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        reply = script.run({ execute, database: session.database, spansSlots, time: { startedMs: null } })
+        effects.length = 0
+        reply = script.run({ execute, database: session.database, spansSlots, time: { startedMs: null }, effects })
       },
       encode: script.encode,
       onResult: (result) => {
         reply = result
       },
-      done: (error) => done(error === null ? reply : errorReply(errorText(error, Op.Get))),
+      done: (error) => {
+        runEffects(effects, error)
+        done(error === null ? reply : errorReply(errorText(error, Op.Get)))
+      },
     })
   }
 
   #prepared(session: Session, input: ScriptInput, readOnly: boolean): PreparedScript {
+    const times: Buffer[] = []
     return {
       readOnly,
-      run: (unit) => this.#runAtomically(session, input, readOnly, unit),
+      run: (unit) => this.#runAtomically(session, input, readOnly, unit, times),
       encode: () => {
         // Another member does not say which of the keys the script has read.
         for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
@@ -265,14 +287,23 @@ export class ScriptRunner implements Scripts {
     }
   }
 
-  #runAtomically(session: Session, input: ScriptInput, readOnly: boolean, unit: ScriptUnit): Buffer {
+  /** `times`: the replies to TIME in earlier runs, so that the script repeats its commands. */
+  #runAtomically(
+    session: Session,
+    input: ScriptInput,
+    readOnly: boolean,
+    unit: ScriptUnit,
+    times: Buffer[] = [],
+  ): Buffer {
     const execute: Execute = (operation) => {
       // Only the declared keys are locked, not the targets of MOVE and COPY in other databases.
       const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
       if (leavesDatabase && unit.spansSlots && !session.cache.cluster.alone) throw new ReplyError(NOT_LOCAL)
       return unit.execute(operation)
     }
-    const atomic = { execute, mayUse: this.#usable(input.keys, unit.spansSlots) }
+    const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
+    const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
+    const atomic = { execute, mayUse: this.#usable(input.keys, unit.spansSlots), repeats }
     const context = { session, readOnly, atomic }
     // A transaction executes SELECT after its unit.
     const { database } = session
@@ -310,10 +341,15 @@ export class ScriptRunner implements Scripts {
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
     })
+    const repeats = context.atomic?.repeats ?? null
+    if (result !== null && repeats !== null && args.is(0, 'TIME')) {
+      repeats.times[repeats.timesRead] ??= Buffer.from(result)
+      return repeats.times[repeats.timesRead++] as Buffer
+    }
     if (result !== null) return result
     // The message is on its way, and the number of its receivers is not known yet.
     if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
-    return errorReply('ERR This Redis command waits for other members and is not allowed from script with keys')
+    return errorReply(WAITS)
   }
 
   /** Executes a command. `done` gets its reply, during this call or later. */
@@ -340,7 +376,14 @@ export class ScriptRunner implements Scripts {
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
-        if (runDirect(command, { ...call, mustNotWait: atomic !== null }, finish)) finish()
+        if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
+        if (atomic?.repeats != null && command.row.channels === 'first') {
+          checkChannel(args, 1, cache.limits)
+          const once = { session, readOnly, atomic: { ...atomic, repeats: null } }
+          atomic.repeats.effects.push(() => this.#command(once, call.args, new CommandReply(), () => {}))
+          writer.integer(0)
+          finish()
+        } else if (runDirect(command, { ...call, mustNotWait: atomic !== null }, finish)) finish()
       } else if (atomic === null) {
         new TransactionRun({
           queue: [{ command, args }],

@@ -120,6 +120,8 @@ export interface ScriptUnit {
   /** The request has keys of several slots, so other members provide only declared keys. */
   readonly spansSlots: boolean
   readonly time: RunTime
+  /** Collects effects on other things than keys. Those of the run that counts follow its writes. */
+  readonly effects: (() => void)[]
 }
 
 /** A script with keys that has been found and may run. */

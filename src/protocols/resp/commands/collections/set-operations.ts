@@ -1,5 +1,6 @@
 /** Commands on several sets: intersection, union and difference, and SMOVE. */
 import type { Execute } from '../../../../cache/cache.ts'
+import { Operation } from '../../../../cache/operation.ts'
 import {
   differenceOf,
   intersectionOf,
@@ -17,7 +18,7 @@ import { ReplyError } from '../../wire/reply-error.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ALL_KEYS, COUNTED_KEYS, MOVED_KEYS, reads } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { runCommand, sourceAt, storeCollection } from './actions.ts'
+import { prepareStrings, runCommand, sourceAt, storeCollection } from './actions.ts'
 import { limitOption } from './several-keys.ts'
 
 type Combine = (sources: readonly MemberSource[]) => ScoredMember[]
@@ -56,10 +57,10 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
 
 const move: AtomicCommand['run'] = (args, execute, reply) => {
   const member = args.bytes(3)
-  const source = sourceAt(args, execute, 1, [ValueKind.Set])
+  const lengthOf = (i: number): number => execute(prepareStrings(args, new Operation(), i, SetCommand.Length)).count
+  const isMember = !runCommand(execute, args, 1, SetCommand.Has, member).next().isNull
   // As in Redis, the destination may have any type if there is no source.
-  if (source.length > 0) sourceAt(args, execute, 2, [ValueKind.Set])
-  const isMember = source.scoreOf(member, 0, member.length) !== null
+  if (lengthOf(1) > 0) lengthOf(2)
   if (isMember && !args.bytes(1).equals(args.bytes(2))) {
     // If this fails, nothing was removed.
     runCommand(execute, args, 2, SetCommand.Add, member)

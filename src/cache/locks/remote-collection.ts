@@ -1,0 +1,125 @@
+/**
+ * Remote collection: a large collection that stays at its primary during a transaction over several
+ * slots. The transaction works on a placeholder, and gets the results of its commands from trials
+ * at the primary.
+ *
+ * A transaction runs in one turn and cannot wait for a result. So it gets a guess, and runs again
+ * when the results have arrived. Commands that do not depend on a guess are tried together. Only a
+ * run without any guess counts.
+ */
+import { CommandRunner, isSameCommand, type TriedCommand } from '../../collections/index.ts'
+import { MIN_DELTA_BYTES } from '../../model/delta.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { ErrorCode } from '../../model/errors.ts'
+import type { CollectionKind } from '../../model/item.ts'
+import { GUESS_GROWTH, MIN_GUESSES } from '../options.ts'
+import type { TrialRequest, TrialResponse } from '../remote/call-table.ts'
+
+/** A loop with up to this many commands on one key gets its last results as guesses. */
+const LOOP_COMMANDS = 4
+
+interface Step {
+  readonly command: Buffer
+  readonly tried: TriedCommand
+}
+
+export class RemoteCollection {
+  /** The entry at the primary. Its value is the placeholder until the collection is fetched. */
+  readonly entry: Entry
+  /** Size of the value at the primary. */
+  readonly bytes: number
+  /** The commands of this run, and the following ones of the last run. */
+  readonly #steps: Step[] = []
+  #position = 0
+  #guessed: Buffer[] = []
+  #needsValue = false
+
+  constructor(entry: Entry, bytes: number) {
+    // A collection of one item, so long that a change of its expiry is a delta.
+    const placeholder = Buffer.alloc(MIN_DELTA_BYTES + 1)
+    placeholder.set([entry.kind, 1])
+    this.entry = entry.setValue(placeholder)
+    this.bytes = bytes
+  }
+
+  /** Whether this run has used a guess. */
+  get isGuessed(): boolean {
+    return this.#needsValue || this.#guessed.length > 0
+  }
+
+  beginRun(): void {
+    this.#position = 0
+    this.#guessed = []
+    this.#needsValue = false
+  }
+
+  /** An operation needs all items. */
+  needValue(): void {
+    this.#needsValue = true
+  }
+
+  /**
+   * The result of the next command, or a guess. `null`: the guess is that of a missing key.
+   * `too many`: the run should end, because a loop may never end with guesses.
+   */
+  next(command: Buffer): TriedCommand | null | 'too many' {
+    const steps = this.#steps
+    const step = steps[this.#position]
+    if (step !== undefined && isSameCommand(step.command, command)) {
+      this.#position++
+      return step.tried
+    }
+    steps.length = this.#position
+    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * steps.length) return 'too many'
+    this.#guessed.push(Buffer.from(command))
+    const last = steps.slice(-LOOP_COMMANDS).findLast((one) => isSameCommand(one.command, command))
+    return last?.tried ?? null
+  }
+
+  /** What the primary must do for the next run. `fetches`: it sends the value in any case. */
+  request(fetches: boolean): TrialRequest {
+    const { entry } = this
+    const { ms, counter, writer } = entry
+    const base = { key: entry.keyBytes(), ms, counter, writer }
+    if (fetches || this.#needsValue) return { ...base, earlier: [], commands: [] }
+    const earlier = this.#steps.flatMap(({ command, tried }) => (tried.changed ? [tried.effect ?? command] : []))
+    return { ...base, earlier, commands: this.#guessed }
+  }
+
+  /** The response to `request`. It owns its bytes. */
+  received({ value, tried }: TrialResponse): void {
+    if (value !== null) this.entry.setValue(value)
+    for (const [i, command] of this.#guessed.slice(0, tried.length).entries())
+      this.#steps.push({ command, tried: tried[i] as TriedCommand })
+  }
+}
+
+/** Executes commands on placeholders too. */
+export class RemoteCommands extends CommandRunner {
+  /** By placeholder. */
+  readonly collections = new Map<Buffer, RemoteCollection>()
+  /** A primary has had no memory for a command. */
+  lacksMemory = false
+
+  override run(command: Buffer, start: number, end: number, found: Entry | null): ErrorCode | null {
+    const remote = found === null ? undefined : this.collections.get(found.value)
+    if (found === null || remote === undefined) return super.run(command, start, end, found)
+    const tried = remote.next(command.subarray(start, end))
+    if (tried === 'too many') return 'TRY_AGAIN'
+    if (tried === null) {
+      const error = super.run(command, start, end, null)
+      this.changed = false
+      return error
+    }
+    this.lacksMemory ||= tried.error === 'OUT_OF_MEMORY'
+    this.count = tried.count
+    this.changed = tried.changed
+    this.event = tried.event
+    this.effect = tried.effect
+    this.results.reset()
+    this.results.raw(tried.results)
+    if (tried.emptied) this.collection.create(found.kind as CollectionKind)
+    else this.collection.open(found.value, found.valueStart, found.valueEnd)
+    return tried.error
+  }
+}

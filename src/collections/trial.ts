@@ -1,0 +1,101 @@
+/**
+ * Trial: finds out what commands would return and change, and leaves the collection as it was. The
+ * commands run in place and are undone, so the cost does not depend on the size of the collection.
+ */
+import { NO_BYTES } from '../lib/bytes.ts'
+import { Entry } from '../model/entry.ts'
+import type { ErrorCode } from '../model/errors.ts'
+import type { EventCode } from '../model/key-event.ts'
+import { MAX_COLLECTION_BYTES } from './collection.ts'
+import { HashCommand } from './hashes.ts'
+import { stringEnd } from './item-encoding.ts'
+import { CommandRunner, writesCollection } from './runner.ts'
+import { SetCommand } from './sets.ts'
+import { SortedSetCommand } from './sorted-sets.ts'
+import { UndoLog } from './undo-log.ts'
+
+/** What a command has returned and done. See `Call`. */
+export interface TriedCommand {
+  readonly error: ErrorCode | null
+  readonly count: number
+  readonly results: Buffer
+  readonly changed: boolean
+  readonly event: EventCode
+  readonly effect: Buffer | null
+  /** The command has removed the last item. */
+  readonly emptied: boolean
+}
+
+export class Trial extends CommandRunner {
+  /** The value after the commands so far. */
+  readonly #current = new Entry()
+
+  /**
+   * Tries `commands` in order, after the `earlier` ones. Stops after a command that empties the
+   * collection, or whose results reach `maxResultBytes` with those before it. `isFull`: a command
+   * that makes the value larger fails with `OUT_OF_MEMORY`.
+   */
+  tryAll(
+    found: Entry,
+    earlier: readonly Buffer[],
+    commands: readonly Buffer[],
+    { isFull, maxResultBytes }: { readonly isFull: boolean; readonly maxResultBytes: number },
+  ): TriedCommand[] {
+    const undoLog = new UndoLog(found.value, found.valueStart, found.valueEnd)
+    const maxValueBytes = isFull ? found.valueEnd - found.valueStart : Number.POSITIVE_INFINITY
+    const tried: TriedCommand[] = []
+    let resultBytes = 0
+    this.#current.setValue(found.value, found.valueStart, found.valueEnd).kind = found.kind
+    try {
+      for (const command of earlier) this.#try(command, undoLog, Number.POSITIVE_INFINITY)
+      for (const command of commands) {
+        const error = this.#try(command, undoLog, maxValueBytes)
+        const { count, event, effect } = this
+        const changed = error === null && this.changed
+        const emptied = changed && this.collection.length === 0
+        const results = error === null ? Buffer.from(this.results.view()) : NO_BYTES
+        tried.push({ error, count, results, changed, event, effect, emptied })
+        resultBytes += results.length + (effect?.length ?? 0)
+        if (emptied || resultBytes >= maxResultBytes) break
+      }
+      return tried
+    } finally {
+      undoLog.undo()
+      this.collection.undoLog = null
+      this.#current.setValue(NO_BYTES)
+    }
+  }
+
+  #try(command: Buffer, undoLog: UndoLog, maxValueBytes: number): ErrorCode | null {
+    const { collection } = this
+    collection.undoLog = writesCollection(command[0] as number) ? undoLog : null
+    const error = this.run(command, 0, command.length, this.#current)
+    if (error !== null || !this.changed) return error
+    const { buffer, start, end } = collection
+    if (end - start > MAX_COLLECTION_BYTES) return 'COLLECTION_TOO_LARGE'
+    if (end - start > maxValueBytes) return 'OUT_OF_MEMORY'
+    // The next command may use the memory of a small copy.
+    if (buffer === this.#current.value || collection.isLargeCopy) this.#current.setValue(buffer, start, end)
+    else this.#current.setValue(Buffer.from(buffer.subarray(start, end)))
+    return null
+  }
+}
+
+/** The commands with the arguments of `randomItems`. */
+const RANDOM: ReadonlySet<number | undefined> = new Set([
+  HashCommand.Random,
+  SetCommand.Random,
+  SetCommand.Pop,
+  SortedSetCommand.Random,
+])
+
+/** Whether two commands differ at most in their random numbers. */
+export function isSameCommand(one: Buffer, other: Buffer): boolean {
+  if (one[0] !== other[0]) return false
+  return RANDOM.has(one[0]) ? withoutRandomNumber(one).equals(withoutRandomNumber(other)) : one.equals(other)
+}
+
+function withoutRandomNumber(command: Buffer): Buffer {
+  const at = stringEnd(command, 1)
+  return Buffer.concat([command.subarray(0, at), command.subarray(stringEnd(command, at))])
+}

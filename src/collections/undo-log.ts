@@ -1,0 +1,32 @@
+/** Undo log: the pages of a value as they were before their first change. */
+
+/** Higher: more is copied for a small change. Lower: more lookups for a large one. */
+const PAGE_BYTES = 2048
+
+export class UndoLog {
+  readonly #buffer: Buffer
+  readonly #value: Buffer
+  readonly #start: number
+  /** By number. */
+  readonly #pages = new Map<number, Buffer>()
+
+  constructor(buffer: Buffer, start: number, end: number) {
+    this.#buffer = buffer
+    this.#value = buffer.subarray(start, end)
+    this.#start = start
+  }
+
+  /** `buffer[start, end)` may change next. Has no effect for a copy of the value. */
+  save(buffer: Buffer, start: number, end: number): void {
+    if (buffer !== this.#buffer) return
+    for (let page = Math.floor((start - this.#start) / PAGE_BYTES); page * PAGE_BYTES < end - this.#start; page++) {
+      const at = page * PAGE_BYTES
+      if (!this.#pages.has(page)) this.#pages.set(page, Buffer.from(this.#value.subarray(at, at + PAGE_BYTES)))
+    }
+  }
+
+  /** Restores the value. */
+  undo(): void {
+    for (const [page, bytes] of this.#pages) bytes.copy(this.#value, page * PAGE_BYTES)
+  }
+}
