@@ -2,16 +2,36 @@
  * Slots: 16,384 parts of the key space, as in Redis Cluster (cluster specification, "Key
  * distribution model"): CRC16/XMODEM of the key, or of the text between the first `{` and the next
  * `}` if it is not empty.
+ *
+ * All keys of the databases that are not sharded are in one slot. Which databases these are is the
+ * same for the whole cluster, and fixed when the process starts.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import { LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
+import { databaseOf, LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
 
 /**
  * A power of two. Only simulations set another number, before they load this module: see
  * `test/support/few-slots.ts`.
  */
 export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }).simulatedSlotCount ?? 16_384
+
+/** The slot of the databases that are not sharded. It also has its share of the other ones. */
+export const UNSHARDED_SLOT = 0
+/** A slot with more entries is never changed as a whole in one turn, which would take over 5 ms. */
+export const LARGE_SLOT_ENTRIES = 2048
+
+/** A bit for each database. */
+let unshardedDatabases = 0
+
+/** `databases` has a bit for each one. Must be called before the process stores an entry. */
+export function setUnshardedDatabases(databases: number): void {
+  unshardedDatabases = databases
+}
+
+export function isSharded(database: number): boolean {
+  return (unshardedDatabases & (1 << database)) === 0
+}
 
 const OPEN_BRACE = 0x7b
 const CLOSE_BRACE = 0x7d
@@ -30,11 +50,17 @@ const T3 = nextTable(T2)
  * `stored-key.ts`). Allocates nothing.
  */
 export function slotOf(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
-  if (bytes[start] !== 0 || end <= start + 1) return slotOfClientKey(bytes, start, end)
-  return slotOfClientKey(bytes, start + (bytes[start + 1] === LEASES ? LEASE_PREFIX_BYTES : PREFIX_BYTES), end)
+  if (bytes[start] !== 0 || end <= start + 1) return slotIn(0, bytes, start, end)
+  if (bytes[start + 1] === LEASES) return slotIn(bytes[start + 2] as number, bytes, start + LEASE_PREFIX_BYTES, end)
+  return slotIn(databaseOf(bytes, start), bytes, start + PREFIX_BYTES, end)
 }
 
-/** The slot of a key as the client sends it. */
+/** The slot of a client's key in a database. */
+export function slotIn(database: number, bytes: Bytes, start: number = 0, end: number = bytes.length): number {
+  return isSharded(database) ? slotOfClientKey(bytes, start, end) : UNSHARDED_SLOT
+}
+
+/** The slot that a client of Redis Cluster computes for its key. */
 export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
   // Most keys have no tag, so the sum is computed while one is searched.
   let crc = 0

@@ -11,7 +11,7 @@ import type { Clock } from '../lib/clock.ts'
 import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
+import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../model/slot.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
@@ -29,7 +29,7 @@ const MAX_WAITING_BYTES = 2 * 1024 * 1024
 
 export interface LoggedStore {
   readonly unit: AtomicUnit
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
   readonly hasHiddenEntries: boolean
   stats(): { readonly bytes: number; readonly allocatedBytes: number; readonly maxBytes: number }
   readonly rules: Iterable<InvalidationRule>
@@ -125,8 +125,9 @@ export class Snapshot {
     }
     const end = this.#parts.store.hasHiddenEntries ? Math.min(SLOT_COUNT, this.#slot + HIDDEN_SLOTS) : SLOT_COUNT
     while (this.#slot < end && batch.bytes < bytes) {
-      this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add)
-      if (this.#position === null) this.#slot++
+      this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add, LARGE_SLOT_ENTRIES)
+      if (this.#position !== null) return
+      this.#slot++
     }
   }
 

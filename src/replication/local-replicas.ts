@@ -18,9 +18,10 @@ import { compareEntries } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { EventCode } from '../model/key-event.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
-import { SLOT_COUNT, slotOf } from '../model/slot.ts'
+import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { compareStamps, compareVersions, type Stamp } from '../model/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
@@ -31,6 +32,7 @@ import type { ApplyResult } from './core/slot-store.ts'
 import { Role } from './core/slot-table.ts'
 import type { PurgeWatermarksBySlot } from './core/watermark-table.ts'
 import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS, READ_HINT_INTERVAL } from './options.ts'
+import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
 import type { Replicas } from './replicas/replicas.ts'
 import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
@@ -47,6 +49,7 @@ export interface LocalReplicaParts {
   readonly transfer: OwnershipTransfer
   readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onEvicted' | 'onPurged' | 'discardBelowWatermark'>
   readonly evictedKeys: Pick<EvictedKeys, 'add'>
+  readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
 }
 
 /** A request for a whole entry. */
@@ -232,6 +235,10 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.checkpoints.hold(held)
   }
 
+  invalidated(rule: InvalidationRule): void {
+    this.#parts.rules.invalidate(rule)
+  }
+
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void {
     const { table } = this.#context
     receiver.streamedSlots.removeAll(slots)
@@ -404,6 +411,7 @@ export class LocalReplicas implements ReceiverEvents {
       const { slot } = check
       // If an entry did not fit, the copy is not in sync. The primary tries again later.
       if (!this.#streams.covers(slot, receiver, term) || this.#streams.refused.has(slot)) continue
+      if (this.#context.discards.isPending(slot)) continue
       if (this.#isEqual(check)) table.markMerged(slot, receiver.peer)
       else if (!this.#mayDiffer(slot)) this.#streams.withRemovedEntries.add(slot)
       table.markInSync(slot, term)
@@ -413,12 +421,16 @@ export class LocalReplicas implements ReceiverEvents {
 
   #isEqual({ slot, high, low }: DigestCheck): boolean {
     const digest = this.#context.store.slotDigest(slot)
-    return digest.high === high && digest.low === low
+    return digest.high === high && digest.low === low && !this.#context.discards.isPending(slot)
   }
 
-  /** Whether an in-sync copy may differ: it has entries to merge, or this member evicts entries. */
+  /**
+   * Whether an in-sync copy may differ: it has entries to merge, its digest includes hidden
+   * entries, or this member evicts entries.
+   */
   #mayDiffer(slot: number): boolean {
-    const { clock, table } = this.#context
+    const { clock, store, table } = this.#context
+    if (store.hasHiddenEntries && store.slotEntries(slot) > LARGE_SLOT_ENTRIES) return true
     return table.needsMerge(slot) || clock.turn() - this.#evictedMs < EVICTING_MS
   }
 

@@ -44,7 +44,8 @@ export const OFFER_SCAN_MS = 250
 /** A live member responds within this time. Lower: calls fail on busy machines. */
 export const CALL_TIMEOUT_MS = 1000
 /**
- * Wait before a failed call of a failover or fence is repeated. Lower: more calls to a busy member.
+ * Wait before a failed call of a failover or fence is repeated, or a step that has met a discard.
+ * Lower: more calls to a busy member.
  */
 export const RETRY_MS = 50
 
@@ -94,6 +95,10 @@ export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
 export const SNAPSHOT_WINDOW_BYTES = 1024 * 1024
 /** Entries read for snapshots in one turn, which takes a few ms. Higher: longer pauses. */
 export const MAX_SNAPSHOT_ENTRIES_READ = 8192
+/** Entries in a snapshot message. Higher: longer pauses of the member that applies them. */
+export const MAX_SNAPSHOT_ENTRIES = 1024
+/** In a turn that has lasted so long, further messages wait. Higher: longer pauses. */
+export const SNAPSHOT_TURN_MS = 5
 
 // Replicas of this member's slots
 
@@ -142,8 +147,6 @@ export const VERSION_LAG_MS = 10_000
 export const COMPARED_SLOTS = 128
 /** After the removal of invalidated entries, comparisons pause for at most this many beats. */
 export const MAX_SKIPPED_BEATS = 40
-/** Larger slots are not compared in the background, because a difference costs a snapshot. */
-export const MAX_COMPARED_ENTRIES = 256 * 1024
 /** A replica with a larger backlog is not compared. */
 export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
 /**

@@ -16,12 +16,13 @@ import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { type ChangeListener, EventCode } from '../model/key-event.ts'
 import { KeySampler } from '../model/key-sampler.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
+import { isSharded, SLOT_COUNT, UNSHARDED_SLOT } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
 import { ChangeStream } from './core/change-stream.ts'
 import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
+import { Discards } from './core/discards.ts'
 import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
@@ -42,7 +43,9 @@ import {
   QUIET_TICK_MS,
   QUORUM_TERM_AFTER_MS,
   READ_HINT_INTERVAL,
+  RETRY_MS,
   REVIEW_MS,
+  SNAPSHOT_TURN_MS,
   TICK_MS,
 } from './options.ts'
 import { Failover } from './ownership/failover.ts'
@@ -146,11 +149,13 @@ export class Replication {
       changesUntilMs: (owner) => this.#localReplicas.changesUntilMs(owner),
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
+    const discards = new Discards(options)
     const context = {
       ...options,
+      discards,
       table: this.#table,
       watermarks: new WatermarkTable(),
-      checkpoints: new Checkpoints(options, this.#table),
+      checkpoints: new Checkpoints({ ...options, discards }, this.#table),
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
@@ -166,7 +171,14 @@ export class Replication {
     const routingTables = new RoutingTableBroadcast(context, transfer)
     const watermarks = new PurgeWatermarks(context, replicas, streams, routingTables)
     const evictedKeys = new EvictedKeys(context, replicas, this)
-    const localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys })
+    const localReplicas = new LocalReplicas(context, {
+      replicas,
+      streams,
+      transfer,
+      watermarks,
+      evictedKeys,
+      rules: routingTables,
+    })
     const failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas })
     this.#streams = streams
     this.#replicas = replicas
@@ -364,6 +376,9 @@ export class Replication {
   /** Applies an invalidation rule here, and later on the other members. */
   invalidate(rule: InvalidationRule): void {
     this.#routingTables.invalidate(rule)
+    if (rule.scope !== 'database' || isSharded(rule.database)) return
+    // A flush keeps its place among the writes, or a replica would have to read the whole slot.
+    for (const sender of this.#replicas.of(UNSHARDED_SLOT)) sender.write((frames) => frames.rule(rule))
   }
 
   /** Whether any replica could acknowledge a write of the slot. */
@@ -618,6 +633,7 @@ export class Replication {
     this.#lease.close()
     this.#expiryTombstones.close()
     this.#copyMerge.close()
+    this.#context.discards.close()
     this.#routingTables.close()
   }
 
@@ -698,24 +714,56 @@ export class Replication {
   }
 
   #acceptedSnapshotLink(link: PeerLink): PeerLinkEvents {
-    return closeOnMalformed(link, this.#context.logger, {
+    const { clock, logger } = this.#context
+    // Messages wait for a discard or a later turn. Without acknowledgements, the sender pauses.
+    const waiting: Buffer[] = []
+    let turnBeganMs: number | null = null
+    const endTurn = coalesced(clock, 'soon', () => {
+      turnBeganMs = null
+    })
+    const applyFirst = closeOnMalformed(link, logger, {
       message: (message) => {
-        const refused = new Set<number>()
-        const apply = (entry: Entry, slot: number, kind: SnapshotKind): void => {
-          if (this.#localReplicas.snapshotEntry(link.peer, entry, slot, kind) === 'full') refused.add(slot)
-        }
-        const number = readSnapshotMessage(message, apply, (slot) => {
-          this.#localReplicas.snapshotBegins(link.peer, slot)
-          if (!this.#table.isPrimary(slot)) return
-          // A merge of many entries takes longer than the timers, which begin with the return.
-          this.#expectMerge()
-          this.#context.checkpoints.keepHolding()
-        })
-        if ([...refused].some((slot) => this.#table.isPrimary(slot))) this.#mergeRefused(link.peer)
-        link.send(encodeSnapshotAck(number, refused))
+        if (!this.#applySnapshot(link, message)) clock.after(RETRY_MS, next)
+        else if (waiting.shift() !== undefined && waiting.length > 0) clock.soon(next)
       },
       closed: () => {},
     })
+    const next = (): void => {
+      if (waiting[0] !== undefined && !this.#closed) applyFirst.message(waiting[0])
+    }
+    return closeOnMalformed(link, logger, {
+      message: (message) => {
+        turnBeganMs ??= clock.now()
+        endTurn()
+        const mayApply = waiting.length === 0 && clock.now() - turnBeganMs < SNAPSHOT_TURN_MS
+        if (mayApply && this.#applySnapshot(link, message)) return
+        if (waiting.push(Buffer.from(message)) === 1) clock.soon(next)
+      },
+      closed: () => {
+        waiting.length = 0
+      },
+    })
+  }
+
+  /** Returns false if the message has to be applied again later. */
+  #applySnapshot(link: PeerLink, message: Buffer): boolean {
+    const refused = new Set<number>()
+    const apply = (entry: Entry, slot: number, kind: SnapshotKind): void => {
+      if (this.#localReplicas.snapshotEntry(link.peer, entry, slot, kind) === 'full') refused.add(slot)
+    }
+    const number = readSnapshotMessage(message, apply, (slot) => {
+      this.#localReplicas.snapshotBegins(link.peer, slot)
+      if (this.#table.isPrimary(slot)) {
+        // A merge of many entries takes longer than the timers, which begin with the return.
+        this.#expectMerge()
+        this.#context.checkpoints.keepHolding()
+      }
+      return !this.#context.discards.isPending(slot)
+    })
+    if (number === null) return false
+    if ([...refused].some((slot) => this.#table.isPrimary(slot))) this.#mergeRefused(link.peer)
+    link.send(encodeSnapshotAck(number, refused))
+    return true
   }
 
   /** The member will send its entries again. Until then, a deletion of one needs a tombstone. */

@@ -31,7 +31,7 @@ import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.t
 import { KeySampler } from '../model/key-sampler.ts'
 import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
-import { slotOf } from '../model/slot.ts'
+import { LARGE_SLOT_ENTRIES, slotOf } from '../model/slot.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { DATABASES, LEASES } from '../model/stored-key.ts'
 import type { TagRule } from '../model/tags.ts'
@@ -403,12 +403,21 @@ export class SlabStore implements Store {
   }
 
   /** In ascending order of hashes. `visit` must not change the store. O(1) per entry. */
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null {
+  scanSlot(
+    slot: number,
+    from: number | null,
+    visit: (entry: Entry) => boolean,
+    mostHidden: number = Number.POSITIVE_INFINITY,
+  ): number | null {
     let next: number | null = null
+    let hidden = 0
     const { hasHiddenEntries } = this
     this.#indexes.tables.visit(slot, from ?? 0, (hash, address) => {
       if (next !== null && hash >= next) return false
-      if (hasHiddenEntries && this.#indexes.isInvisible(address)) return true
+      if (hasHiddenEntries && this.#indexes.isInvisible(address)) {
+        if (++hidden > mostHidden) next = hash + 1
+        return true
+      }
       this.#indexes.records.readInto(address, this.#scanned)
       if (!visit(this.#scanned)) next = hash + 1
       return true
@@ -453,7 +462,7 @@ export class SlabStore implements Store {
   }
 
   slotDigest(slot: number): SlotDigest {
-    this.#removeAll(this.#invisible.inSlot(slot))
+    if (this.slotEntries(slot) <= LARGE_SLOT_ENTRIES) this.#removeAll(this.#invisible.inSlot(slot))
     return this.#indexes.digests.of(slot)
   }
 

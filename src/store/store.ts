@@ -245,9 +245,10 @@ export interface Store {
    * Visits all entries of a slot, including tombstones and expired ones, until `visit` returns
    * false. Entries with the same hash as the last one may follow. Returns the position to continue
    * from, or `null` at the end. Entries that exist during the whole scan are visited once. The
-   * position is valid for this store and slot.
+   * position is valid for this store and slot. Also stops after more than `mostHidden` entries
+   * that a rule has hidden.
    */
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
 
   /** Number of entries of a slot, including tombstones, expired and hidden ones. O(1). */
   slotEntries(slot: number): number
@@ -278,7 +279,10 @@ export interface Store {
   /** Information about a live entry, or `null`. Does not count as an access. O(1). */
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null
 
-  /** Updated with every change. O(1), but O(entries of the slot) if `hasHiddenEntries`. */
+  /**
+   * Updated with every change. O(1), but if `hasHiddenEntries`, those of the slot are removed
+   * first. A slot with more than `LARGE_SLOT_ENTRIES` keeps them, and they count.
+   */
   slotDigest(slot: number): SlotDigest
 
   /**

@@ -14,6 +14,7 @@ import type { Term } from '../../src/placement/index.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { Checkpoints } from '../../src/replication/core/checkpoints.ts'
 import type { Context, Members } from '../../src/replication/core/context.ts'
+import { Discards } from '../../src/replication/core/discards.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
 import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
@@ -87,7 +88,8 @@ export function contextOf(
     replicaDropped: () => {},
     ...given,
   }
-  return { checkpoints: new Checkpoints(context, given.table), ...context }
+  const discards = new Discards(context)
+  return { checkpoints: new Checkpoints({ ...context, discards }, given.table), discards, ...context }
 }
 
 /**
@@ -212,6 +214,8 @@ export class Recorder implements ReceiverEvents {
   }
 
   heldCheckpoints(): void {}
+
+  invalidated(): void {}
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {
     this.events.push(`watermarks ${[...watermarks].map(([slot, { ms, counter }]) => `${slot}@${ms}-${counter}`)}`)

@@ -68,7 +68,8 @@ export class Scene {
       discardBelowWatermark: () => 0,
     }
     const evictedKeys = { add: () => {} }
-    this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys })
+    const rules = { invalidate: () => {} }
+    this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys, rules })
     this.copyMerge = new CopyMerge(context, {
       replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
       streams,

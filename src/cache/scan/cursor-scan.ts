@@ -4,8 +4,8 @@
  *
  * A cursor is a slot and a part of it. The part is 12 bits of the key's hash, equal on all members.
  * No member has to remember a scan, and slots may move meanwhile. A page takes whole slots until it
- * has enough keys or has examined enough entries. Only a large slot (hash tags) is divided into
- * parts, with the help of `scan-buffer.ts`. A page ends before such a slot.
+ * has enough keys or has examined enough entries. Only a large slot (hash tags, or databases that
+ * are not sharded) is divided into parts, with `scan-buffer.ts`. A page ends before such a slot.
  *
  * An export has the same cursors, and pages with the values of all databases. The owner of the
  * first slot reads each of its slots at one moment, so that changes of several keys in one slot are
@@ -14,14 +14,13 @@
 
 import { Entry } from '../../model/entry.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
-import { DATABASES, databaseOf } from '../../model/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_LOOKED_AT, MAX_PAGE_BYTES, WHOLE_SLOT_ENTRIES } from '../options.ts'
 import { CURSOR_SCAN, EXPORT } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
-import { ScanBuffer } from './scan-buffer.ts'
+import { isOf, keysOf, ScanBuffer } from './scan-buffer.ts'
 
 /** Which entries are on a page, and how many. */
 interface Selection {
@@ -120,13 +119,14 @@ export class CursorScan {
       const next = (slot + 1) * CURSORS_PER_SLOT
       const isPrimary = ownership.isPrimary(slot)
       if (!isPrimary && database === null) break
-      if (!isPrimary || (database === null ? entries : store.slotLive(slot, database)) === 0) {
+      const keys = keysOf(store, slot, database)
+      if (!isPrimary || keys === 0) {
         position = next
         continue
       }
       if (entries > selection.wholeSlotEntries) {
         if (position > cursor) break
-        this.#part(slot, position, Math.max(1, Math.floor((CURSORS_PER_SLOT * count) / entries)), selection, done)
+        this.#part(slot, position, Math.max(1, Math.floor((CURSORS_PER_SLOT * count) / keys)), selection, done)
         return
       }
       lookedAt += entries
@@ -154,7 +154,7 @@ export class CursorScan {
     selection: Selection,
     done: (page: MemberPage | 'refused') => void,
   ): void {
-    this.#buffer.take(from, parts, (taken) => {
+    this.#buffer.take(from, parts, selection.database, (taken) => {
       if (taken === null) {
         done('refused')
         return
@@ -186,12 +186,6 @@ export class CursorScan {
         return true
       })
   }
-}
-
-/** `null`: of any database that clients can select. */
-function isOf(key: Buffer, start: number, database: number | null): boolean {
-  const own = databaseOf(key, start)
-  return database === null ? own < DATABASES : own === database
 }
 
 /**

@@ -14,6 +14,8 @@
  */
 
 import { coalesced } from '../../lib/clock.ts'
+import type { Entry } from '../../model/entry.ts'
+import { DATABASES, databaseOf } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { BUFFERED_BYTES, BUFFERED_KEYS, BUFFERED_SLOTS } from '../options.ts'
 import { CURSORS_PER_SLOT, cursorOf, slotOfCursor } from './cursor.ts'
@@ -40,13 +42,14 @@ export type TakenDone = (taken: BufferedKeys | null) => void
 interface Waiting {
   readonly from: number
   readonly parts: number
+  readonly database: number | null
   readonly done: TakenDone
 }
 
 export class ScanBuffer {
   readonly #context: Context
-  /** By slot, oldest first. */
-  readonly #kept = new Map<number, BufferedRange>()
+  /** By slot and database, oldest first. */
+  readonly #kept = new Map<string, BufferedRange>()
   /** The version of this member's primary slots when the buffers were built. */
   #primaryVersion: number | null = null
   readonly #waiting: Waiting[] = []
@@ -58,32 +61,32 @@ export class ScanBuffer {
   constructor(context: Context) {
     this.#context = context
     this.#sweepLater = coalesced(context.clock, IDLE_MS, () => {
-      for (const [slot, { usedMs }] of this.#kept) if (usedMs <= context.clock.now() - IDLE_MS) this.#kept.delete(slot)
+      for (const [id, { usedMs }] of this.#kept) if (usedMs <= context.clock.now() - IDLE_MS) this.#kept.delete(id)
       if (this.#kept.size > 0) this.#sweepLater()
     })
   }
 
   /**
-   * The keys of up to `parts` positions of one slot from `from` on, including tombstones and
-   * expired keys. Immediate, or after the slot was examined. `null` if the slots of this member
-   * have changed or too many pages wait.
+   * The keys of up to `parts` positions of one slot from `from` on, including expired keys, of one
+   * database or of all. Immediate, or after the slot was examined. `null` if the slots of this
+   * member have changed or too many pages wait.
    */
-  take(from: number, parts: number, done: TakenDone): void {
+  take(from: number, parts: number, database: number | null, done: TakenDone): void {
     this.#forgetOld()
-    const kept = this.#kept.get(slotOfCursor(from))
+    const kept = this.#kept.get(`${slotOfCursor(from)} ${database}`)
     if (kept !== undefined && from % CURSORS_PER_SLOT !== 0 && from >= kept.from && from < kept.to) {
       this.#give(kept, from, parts, done)
     } else if (this.#waiting.length >= MAX_WAITING) {
       done(null)
     } else {
-      this.#waiting.push({ from, parts, done })
+      this.#waiting.push({ from, parts, database, done })
       if (this.#looking === null) this.#lookNext()
     }
   }
 
   /** A page has ended in this slot without the buffer, so the scan may be newer than the buffer. */
   invalidate(slot: number): void {
-    this.#kept.delete(slot)
+    for (const [id, { from }] of this.#kept) if (slotOfCursor(from) === slot) this.#kept.delete(id)
     if (this.#looking === slot) this.#isOutdated = true
   }
 
@@ -102,13 +105,14 @@ export class ScanBuffer {
   }
 
   /** Examines the slot, a part in each turn, for as many positions as the buffer can have. */
-  #look({ from, parts, done }: Waiting): void {
+  #look({ from, parts, database, done }: Waiting): void {
     const { primaryVersion } = this.#context.ownership
     const slot = slotOfCursor(from)
     const entries = this.#context.store.slotEntries(slot)
+    const keys = keysOf(this.#context.store, slot, database)
     const piece = Math.max(SCANNED_PER_TURN, Math.ceil(entries / MAX_TURNS))
     const slotEnd = (slot + 1) * CURSORS_PER_SLOT
-    const wanted = Math.max(parts, Math.floor((CURSORS_PER_SLOT * BUFFERED_KEYS) / Math.max(entries, 1)))
+    const wanted = Math.max(parts, Math.floor((CURSORS_PER_SLOT * BUFFERED_KEYS) / Math.max(keys, 1)))
     const range = new BufferedRange(from, Math.min(slotEnd, from + wanted))
     let position: number | null = null
     const step = (): void => {
@@ -118,16 +122,18 @@ export class ScanBuffer {
         return
       }
       let looked = 0
-      position = this.#context.store.scanSlot(slot, position, ({ key, keyStart, keyEnd }) => {
-        range.add(cursorOf(slot, key, keyStart, keyEnd), key, keyStart, keyEnd)
+      const add = ({ key, keyStart, keyEnd, tombstone }: Entry): boolean => {
+        if (!tombstone && isOf(key, keyStart, database))
+          range.add(cursorOf(slot, key, keyStart, keyEnd), key, keyStart, keyEnd)
         return ++looked < piece
-      })
+      }
+      position = this.#context.store.scanSlot(slot, position, add, piece)
       if (position !== null) {
         this.#context.clock.soon(step)
         return
       }
       this.#forgetOld()
-      if (!this.#isOutdated) this.#keep(slot, range)
+      if (!this.#isOutdated) this.#keep(`${slot} ${database}`, range)
       this.#give(range, from, parts, done)
       this.#lookNext()
     }
@@ -140,12 +146,23 @@ export class ScanBuffer {
     done({ keys: kept.keys(from, end), end })
   }
 
-  #keep(slot: number, kept: BufferedRange): void {
-    this.#kept.delete(slot)
-    this.#kept.set(slot, kept)
-    if (this.#kept.size > BUFFERED_SLOTS) this.#kept.delete(this.#kept.keys().next().value as number)
+  #keep(id: string, kept: BufferedRange): void {
+    this.#kept.delete(id)
+    this.#kept.set(id, kept)
+    if (this.#kept.size > BUFFERED_SLOTS) this.#kept.delete(this.#kept.keys().next().value as string)
     this.#sweepLater()
   }
+}
+
+/** `null`: of any database that clients can select. */
+export function isOf(key: Buffer, start: number, database: number | null): boolean {
+  const own = databaseOf(key, start)
+  return database === null ? own < DATABASES : own === database
+}
+
+/** At most so many keys of the slot are in the database, or in any. */
+export function keysOf(store: Context['store'], slot: number, database: number | null): number {
+  return database === null ? store.slotEntries(slot) : store.slotLive(slot, database)
 }
 
 /** The keys of a range of positions in one slot. The range shrinks if there are too many keys. */

@@ -27,7 +27,7 @@ export interface SurveyParts {
   readonly isPrimary: (slot: number) => boolean
   /** The part of the store that a survey reads. */
   readonly store: {
-    scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+    scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
     slotEntries(slot: number): number
   }
 }
@@ -107,8 +107,9 @@ class Pass {
     }
     while (this.#slot < SLOT_COUNT && this.#examined < until) {
       const hasEntries = isPrimary(this.#slot) && store.slotEntries(this.#slot) > 0
-      this.#position = hasEntries ? store.scanSlot(this.#slot, this.#position, visit) : null
-      if (this.#position === null) this.#slot++
+      this.#position = hasEntries ? store.scanSlot(this.#slot, this.#position, visit, SURVEY_STEPS) : null
+      if (this.#position !== null) break
+      this.#slot++
     }
     return this.#slot < SLOT_COUNT
   }

@@ -18,21 +18,22 @@
  */
 
 import type { Clock } from '../../lib/clock.ts'
-import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import { CHECKPOINT_MS, CHECKPOINT_STEP_MS, HOLD_CHECKPOINT_MS, RESTORED_MERGE_MS, VERSION_LAG_MS } from '../options.ts'
+import type { Discards } from './discards.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 import type { WatermarkTable } from './watermark-table.ts'
 
-/** The part of `ReplicationOptions` that checkpoints need. */
+/** The part of `Context` that checkpoints need. */
 interface CheckpointOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
   readonly store: SlotStore
+  readonly discards: Discards
   readonly members: { isAnyAbsent(): boolean; unknown(): readonly string[] }
 }
 
@@ -144,18 +145,10 @@ export class Checkpoints {
 
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */
   discardRestored(slot: number): void {
-    const { store } = this.#options
     const heldMs = this.#held.get(slot) ?? Number.POSITIVE_INFINITY
     // Later entries come from the owner's stream.
     const untilMs = Math.min(heldMs, this.#newestRestoredMs)
-    const discarded: Entry[] = []
-    if (untilMs > 0) {
-      store.scanSlot(slot, null, (entry) => {
-        if (entry.ms <= untilMs) discarded.push(entry.copy(false))
-        return true
-      })
-    }
-    for (const entry of discarded) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    if (untilMs > 0) this.#options.discards.begin(slot, (entry) => entry.ms <= untilMs)
     this.#table.restored.delete(slot)
     if (heldMs < this.#newestRestoredMs) this.#table.markMerged(slot, 'none')
   }

@@ -6,6 +6,7 @@ import type { HybridClock } from '../../model/hybrid-clock.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import type { ChangeStream } from './change-stream.ts'
 import type { Checkpoints } from './checkpoints.ts'
+import type { Discards } from './discards.ts'
 import type { PeerCalls, PeerIdentity } from './peers.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
@@ -65,6 +66,7 @@ export interface Context extends ReplicationOptions {
   readonly table: SlotTable
   readonly watermarks: WatermarkTable
   readonly checkpoints: Checkpoints
+  readonly discards: Discards
   readonly changes: ChangeStream
   readonly view: () => ClusterView
   /**

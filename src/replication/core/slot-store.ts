@@ -25,7 +25,7 @@ export interface SlotStore {
   touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
   sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void
   drop(key: Buffer, start: number, end: number, version: Version): boolean
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
   slotEntries(slot: number): number
   slotDigest(slot: number): { readonly high: number; readonly low: number }
   dropSlot(slot: number, most: number): number

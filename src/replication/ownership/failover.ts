@@ -390,16 +390,18 @@ export class Failover {
     for (const slot of slots) table.beginFailover(slot)
     const attempt = this.#attempt
     const quorum = view().quorum()
-    this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
+    const take = (ready: SlotSet): void => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
       // The majority may have been lost while the entries were fetched.
-      if (view().quorum() === quorum) this.#take(ready, lost, hasQuorum)
+      if (view().quorum() === quorum) this.#take(ready, lost, hasQuorum, take)
       else this.cancelAll()
-    })
+    }
+    this.#parts.failoverFetch.get(slots, failoverFetch, take)
   }
 
-  #take(slots: SlotSet, lost: SlotSet, hasQuorum: boolean): void {
-    const { table, hybrid, members, self, logger } = this.#context
+  /** Calls `again` later with a slot that is still discarding entries. */
+  #take(slots: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
+    const { clock, discards, table, hybrid, members, self, logger } = this.#context
     let floor: Stamp = ZERO_STAMP
     const taken = new SlotSet()
     const lostOfThese = new SlotSet()
@@ -413,13 +415,17 @@ export class Failover {
         table.markOutOfSync(slot)
         continue
       }
+      this.#parts.watermarks.beforeTakeover(slot)
+      if (discards.isPending(slot)) {
+        clock.after(RETRY_MS, () => again(SlotSet.of([slot])))
+        continue
+      }
       taken.add(slot)
       if (lost.has(slot)) lostOfThese.add(slot)
       if (known !== null && compareStamps(known, floor) > 0) floor = known
     }
     if (taken.size === 0) return
     this.#parts.lostSlots.lost(lostOfThese, hybrid.physicalMs())
-    for (const slot of taken) this.#parts.watermarks.beforeTakeover(slot)
     this.#context.checkpoints.beforeTakeover(taken)
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {

@@ -29,7 +29,6 @@ import { addToGroup } from '../core/slot-table.ts'
 import {
   COMPARED_SLOTS,
   MAX_COMPARE_BACKLOG_BYTES,
-  MAX_COMPARED_ENTRIES,
   MAX_SKIPPED_BEATS,
   MEMBERS_PER_QUIET_BEAT,
   QUIET_BEAT_MS,
@@ -122,7 +121,7 @@ export class Replicas {
   memberPresent(peer: PeerIdentity): void {
     if (this.sender(peer) !== undefined) return
     this.memberGone(peer.name)
-    const { clock, hybrid, store } = this.#context
+    const { clock, discards, hybrid, store } = this.#context
     this.#senders.set(
       peer.name,
       new ReplicationSender(peer, clock, hybrid, store.unit, {
@@ -132,7 +131,7 @@ export class Replicas {
         observerChanged: () => this.#observersChanged(),
       }),
     )
-    this.#snapshots.set(peer.name, new SnapshotSender(peer, clock, store, this.snapshotTotals))
+    this.#snapshots.set(peer.name, new SnapshotSender(peer, clock, store, discards, this.snapshotTotals))
     this.#assignments.sendersChanged()
     this.markDirty()
   }
@@ -455,8 +454,7 @@ export class Replicas {
       while (slots.size < COMPARED_SLOTS && sender.nextCompared < SLOT_COUNT) {
         const slot = sender.inSyncSlots.next(sender.nextCompared)
         sender.nextCompared = slot + 1
-        if (slot < SLOT_COUNT && table.isPrimary(slot) && store.slotEntries(slot) <= MAX_COMPARED_ENTRIES)
-          slots.add(slot)
+        if (slot < SLOT_COUNT && table.isPrimary(slot)) slots.add(slot)
       }
       this.#compare(sender, slots)
       if (sender.nextCompared < SLOT_COUNT) continue

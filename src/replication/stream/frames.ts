@@ -7,6 +7,7 @@ import type { Delta } from '../../model/delta.ts'
 import { encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
+import { encodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
@@ -30,6 +31,7 @@ export const FrameType = {
   Delta: 13,
   HeldCheckpoints: 14,
   Unit: 15,
+  Rule: 16,
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
@@ -203,6 +205,12 @@ export class FrameWriter {
   heldCheckpoints(held: ReadonlyMap<number, Stamp>): void {
     const at = this.#begin(FrameType.HeldCheckpoints)
     encodePurgeWatermarks(this.#writer, held)
+    this.#end(at)
+  }
+
+  rule(rule: InvalidationRule): void {
+    const at = this.#begin(FrameType.Rule)
+    encodeRule(this.#writer, rule)
     this.#end(at)
   }
 

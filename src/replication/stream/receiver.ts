@@ -22,6 +22,7 @@ import { Delta } from '../../model/delta.ts'
 import { decodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
+import { decodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../../model/request-batch.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -63,6 +64,7 @@ export interface ReceiverEvents {
   watermarks(watermarks: PurgeWatermarksBySlot): void
   /** The primary may lack entries above these stamps. See `core/checkpoints.ts`. */
   heldCheckpoints(held: ReadonlyMap<number, Stamp>): void
+  invalidated(rule: InvalidationRule): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(receiver: ReplicationReceiver): void
   /** The caller keeps the sets. */
@@ -337,6 +339,9 @@ export class ReplicationReceiver {
         break
       case FrameType.HeldCheckpoints:
         this.#events.heldCheckpoints(decodePurgeWatermarks(body))
+        break
+      case FrameType.Rule:
+        this.#events.invalidated(decodeRule(body))
         break
       default:
         // A frame of a later version. Its length allows to skip it.

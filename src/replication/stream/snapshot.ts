@@ -15,9 +15,16 @@ import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../model/peer-protocol.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
+import type { Discards } from '../core/discards.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import type { SlotStore } from '../core/slot-store.ts'
-import { MAX_SNAPSHOT_ENTRIES_READ, SNAPSHOT_MESSAGE_BYTES, SNAPSHOT_WINDOW_BYTES } from '../options.ts'
+import {
+  MAX_SNAPSHOT_ENTRIES,
+  MAX_SNAPSHOT_ENTRIES_READ,
+  RETRY_MS,
+  SNAPSHOT_MESSAGE_BYTES,
+  SNAPSHOT_WINDOW_BYTES,
+} from '../options.ts'
 
 const U32_BYTES = 4
 
@@ -59,14 +66,17 @@ interface InFlight {
 export class SnapshotSender {
   readonly peer: PeerIdentity
   readonly #pumpSoon: () => void
+  readonly #pumpLater: () => void
   readonly #store: SlotStore
+  readonly #discards: Discards
   readonly #totals: SnapshotTotals
   readonly #writer = new ByteWriter()
   #jobs: SnapshotJob[] = []
   /** Where to continue the first job. */
   #position: number | null = null
-  /** Entries read for the present message. */
+  /** Entries read for the present message, and those in it. */
   #entriesRead = 0
+  #entriesPut = 0
   #link: PeerLink | null = null
   #inFlight: InFlight[] = []
   #inFlightBytes = 0
@@ -74,10 +84,12 @@ export class SnapshotSender {
   readonly #refused = new Set<SnapshotJob>()
   #nextNumber = 1
 
-  constructor(peer: PeerIdentity, clock: Clock, store: SlotStore, totals: SnapshotTotals) {
+  constructor(peer: PeerIdentity, clock: Clock, store: SlotStore, discards: Discards, totals: SnapshotTotals) {
     this.peer = peer
     this.#pumpSoon = coalesced(clock, 'soon', () => this.#pump())
+    this.#pumpLater = coalesced(clock, RETRY_MS, () => this.#pump())
     this.#store = store
+    this.#discards = discards
     this.#totals = totals
   }
 
@@ -132,12 +144,17 @@ export class SnapshotSender {
   /** Creates one message in each turn, so that requests are not delayed. */
   #pump(): void {
     if (this.#link === null || this.#jobs.length === 0 || this.#inFlightBytes >= SNAPSHOT_WINDOW_BYTES) return
+    if (!this.#maySend(0)) {
+      this.#pumpLater()
+      return
+    }
     const number = this.#nextNumber++
     const finished: SnapshotJob[] = []
     this.#entriesRead = 0
+    this.#entriesPut = 0
     this.#writer.reset()
     this.#writer.u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u32(number)
-    while (this.#jobs.length > finished.length && this.#hasRoom) {
+    while (this.#maySend(finished.length) && this.#hasRoom) {
       const job = this.#jobs[finished.length] as SnapshotJob
       if (this.#addEntries(job)) finished.push(job)
     }
@@ -151,8 +168,15 @@ export class SnapshotSender {
     this.#pumpSoon()
   }
 
+  /** Whether there is a job at this position of the queue, and it need not wait. */
+  #maySend(index: number): boolean {
+    const job = this.#jobs[index]
+    return job !== undefined && !this.#discards.isPending(job.slot)
+  }
+
   get #hasRoom(): boolean {
-    return this.#writer.length < SNAPSHOT_MESSAGE_BYTES && this.#entriesRead < MAX_SNAPSHOT_ENTRIES_READ
+    if (this.#entriesPut >= MAX_SNAPSHOT_ENTRIES || this.#entriesRead >= MAX_SNAPSHOT_ENTRIES_READ) return false
+    return this.#writer.length < SNAPSHOT_MESSAGE_BYTES
   }
 
   /** Adds entries of one slot. Returns true if the slot is complete. */
@@ -162,14 +186,15 @@ export class SnapshotSender {
       .u8(job.kind ?? SnapshotKind.Merge)
       .u32(0).length
     let entries = 0
-    this.#position = this.#store.scanSlot(job.slot, this.#position, (entry) => {
+    const add = (entry: Entry): boolean => {
       if (compareStamps(entry, job.since) >= 0) {
         this.#put(entry)
         entries++
       }
       this.#entriesRead++
       return this.#hasRoom
-    })
+    }
+    this.#position = this.#store.scanSlot(job.slot, this.#position, add, MAX_SNAPSHOT_ENTRIES_READ)
     // The store also reads hidden entries.
     if (this.#store.hasHiddenEntries) this.#entriesRead += this.#store.slotEntries(job.slot)
     this.#writer.patchU32(start - U32_BYTES, entries)
@@ -178,6 +203,7 @@ export class SnapshotSender {
   }
 
   #put(entry: Entry): void {
+    this.#entriesPut++
     const start = this.#writer.u32(0).length
     encodeEntry(this.#writer, entry)
     this.#writer.patchU32(start - U32_BYTES, this.#writer.length - start)
@@ -186,13 +212,13 @@ export class SnapshotSender {
 
 /**
  * Calls `begin` for each slot of a message and `apply` for its entries. Returns the number to
- * acknowledge. Throws `MalformedError`.
+ * acknowledge, or `null` as soon as `begin` returns false. Throws `MalformedError`.
  */
 export function readSnapshotMessage(
   message: Buffer,
   apply: (entry: Entry, slot: number, kind: SnapshotKind) => void,
-  begin?: (slot: number) => void,
-): number {
+  begin?: (slot: number) => boolean,
+): number | null {
   const reader = new ByteReader(message)
   const min = reader.u8()
   const max = reader.u8()
@@ -203,7 +229,7 @@ export function readSnapshotMessage(
     const slot = reader.u16() % SLOT_COUNT
     const kind = reader.u8() as SnapshotKind
     const entries = reader.u32()
-    begin?.(slot)
+    if (begin?.(slot) === false) return null
     for (let i = 0; i < entries; i++) {
       const length = reader.u32()
       const start = reader.skip(length)

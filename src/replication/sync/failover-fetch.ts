@@ -208,7 +208,9 @@ export class FailoverFetch {
     const slot = reader.u16() % SLOT_COUNT
     const key = reader.block()
     this.#discardStale(SlotSet.of([slot]), reader)
-    const found = slotOf(key, 0, key.length) === slot && this.#context.store.peek(key, 0, key.length, this.#entry, slot)
+    const { discards, store } = this.#context
+    const isStored = slotOf(key, 0, key.length) === slot && store.peek(key, 0, key.length, this.#entry, slot)
+    const found = isStored && !discards.covers(this.#entry, slot)
     const writer = new ByteWriter(64).u8(found ? 1 : 0)
     if (found) encodeEntry(writer, this.#entry)
     return writer.toBuffer()

@@ -162,17 +162,13 @@ export class EvictedKeys {
 
   /** O(entries of the slot). */
   #evict(slot: number, ms: number, filter: Uint8Array): void {
-    const { replicaDropped, store, watermarks } = this.#context
-    const replaced: Entry[] = []
-    store.scanSlot(slot, null, (entry) => {
-      if (!entry.tombstone && creationMs(entry) <= ms && has(filter, bitOf(entry))) replaced.push(entry.copy(false))
-      return true
-    })
-    for (const entry of replaced) {
-      store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    const { discards, replicaDropped, watermarks } = this.#context
+    const bits = Buffer.from(filter)
+    const isReplaced = (entry: Entry): boolean => !entry.tombstone && creationMs(entry) <= ms && has(bits, bitOf(entry))
+    discards.begin(slot, isReplaced, (entry) => {
       replicaDropped(entry)
       this.#merges.onEntryDropped(entry, slot, true)
-    }
+    })
     // A third copy may have older values too, and may return as a replica or as the owner.
     if (watermarks.raise(slot, { ms, counter: MAX_COUNTER })) this.#replicas.writeWatermark(slot)
     const own = this.#filterOf(slot)

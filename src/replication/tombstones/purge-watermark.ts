@@ -92,30 +92,23 @@ export class PurgeWatermarks {
 
   /**
    * Discards the entries that this copy must not send. Called before the copy follows or is filled
-   * from another one. Returns their number. O(entries of the slot) if the copy was out of sync when
-   * the watermark was raised, else O(1).
+   * from another one. O(entries of the slot) if the copy was out of sync when the watermark was
+   * raised, else O(1).
    */
-  discardBelowWatermark(slot: number): number {
-    const { hybrid, store, table, watermarks } = this.#context
+  discardBelowWatermark(slot: number): void {
+    const { discards, hybrid, store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
-    if (watermark.ms < this.#inSyncMs(slot) || watermark.ms === 0) return 0
-    const stale: Entry[] = []
+    if (watermark.ms < Math.max(this.#inSyncMs(slot), this.#syncedMs[slot] as number) || watermark.ms === 0) return
     const dividedMs = this.#dividedMs[slot] as number
     const wasDivided = watermark.ms >= dividedMs
     const currentMs = this.#streams.currentFromMs(slot, watermark.ms)
-    if (table.hasCopy(slot) || store.slotEntries(slot) > 0) {
-      store.scanSlot(slot, null, (entry) => {
-        if (entry.ms < currentMs && watermarks.mayBeDeleted(entry, slot, wasDivided)) stale.push(entry.copy(false))
-        return true
-      })
+    const needsMerge = table.needsMerge(slot)
+    const removed = (entry: Entry): void => {
+      this.staleEntriesDiscardedTotal++
+      if (entry.ms >= dividedMs && needsMerge) store.apply(tombstoneOf(entry), hybrid.physicalMs(), slot)
     }
-    for (const entry of stale) {
-      store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
-      if (entry.ms >= dividedMs && table.needsMerge(slot)) store.apply(tombstoneOf(entry), hybrid.physicalMs(), slot)
-    }
-    this.staleEntriesDiscardedTotal += stale.length
+    discards.begin(slot, (entry) => entry.ms < currentMs && watermarks.mayBeDeleted(entry, slot, wasDivided), removed)
     this.#syncedMs[slot] = watermark.ms + 1
-    return stale.length
   }
 
   /**

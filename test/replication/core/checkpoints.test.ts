@@ -7,6 +7,7 @@ import type { StoreLog } from '../../../src/model/store-log.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { Checkpoints } from '../../../src/replication/core/checkpoints.ts'
+import { Discards } from '../../../src/replication/core/discards.ts'
 import { WatermarkTable } from '../../../src/replication/core/watermark-table.ts'
 import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS } from '../../../src/replication/options.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -28,7 +29,9 @@ test('a held checkpoint of the primary stays held at a replica that has noticed 
   const clock = new FakeClock()
   const table = newTable()
   const hybrid = new HybridClock(clock)
-  const checkpoints = new Checkpoints({ clock, hybrid, store: newStore(), members: ALL_LIVE }, table)
+  const store = newStore()
+  const discards = new Discards({ clock, store })
+  const checkpoints = new Checkpoints({ clock, hybrid, store, discards, members: ALL_LIVE }, table)
   const isHeldAfter = (ms: number): boolean => {
     // Each comparison repeats it, which must not extend the time.
     checkpoints.hold(new Map([[SLOT, ZERO_STAMP]]))
@@ -45,7 +48,8 @@ test('a held checkpoint stays above an evicted entry, whose older value another 
   const [table, store, hybrid, watermarks] = [newTable(), newStore(), new HybridClock(clock), new WatermarkTable()]
   const log = { checkpoints: new Float64Array(SLOT_COUNT), writeCheckpoint: () => {}, writeCheckpoints: () => {} }
   store.log = log as unknown as StoreLog
-  const checkpoints = new Checkpoints({ clock, hybrid, store, members: ALL_LIVE }, table)
+  const discards = new Discards({ clock, store })
+  const checkpoints = new Checkpoints({ clock, hybrid, store, discards, members: ALL_LIVE }, table)
   table.take(SLOT, term('me', 1))
   checkpoints.hold(new Map([[SLOT, ZERO_STAMP]]))
   const evicted = hybrid.next()

@@ -11,6 +11,7 @@ import { encodeEntry } from '../../../src/model/entry-codec.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.ts'
+import type { Discards } from '../../../src/replication/core/discards.ts'
 import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
@@ -43,6 +44,7 @@ class Scene {
     onDeposed: () => {},
     onFailover: () => {},
   })
+  readonly discards: Discards
   readonly failover: Failover
   readonly failoverFetch: FailoverFetch
   readonly found: string[] = []
@@ -77,6 +79,7 @@ class Scene {
       view: () => this.view,
       members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
     })
+    this.discards = context.discards
     const replicas = new Replicas(context)
     third.handle(CallKind.FetchKey, (_from, _body, respond) => {
       const writer = new ByteWriter(64).u8(1)
@@ -123,6 +126,17 @@ test('if the owner stays away, the slot is taken when the fetch is complete', ()
   scene.clock.advance(10)
   assert.is(scene.table.role(SLOT), Role.Primary)
   assert.ok(scene.taken.includes(SLOT))
+})
+
+test('a slot is not taken before its copy has discarded the entries that may have been deleted', () => {
+  const scene = new Scene()
+  scene.discards.isPending = (slot) => slot === SLOT
+  scene.onFetched?.()
+  scene.clock.advance(500)
+  assert.is(scene.table.role(SLOT), Role.Candidate)
+  scene.discards.isPending = () => false
+  scene.clock.advance(100)
+  assert.is(scene.table.role(SLOT), Role.Primary)
 })
 
 test('a slow copy delays only the slots that it is needed for', () => {

@@ -119,6 +119,7 @@ class Member {
       },
       watermarks: () => {},
       heldCheckpoints: () => {},
+      invalidated: () => {},
       complete: (session, under, checks) => {
         for (const { slot } of checks) table.markInSync(slot, under)
         session.statusChanged()

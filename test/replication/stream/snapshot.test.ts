@@ -10,6 +10,7 @@ import { encodeEntry } from '../../../src/model/entry-codec.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../../src/model/peer-protocol.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
+import { Discards } from '../../../src/replication/core/discards.ts'
 import { encodeSnapshotAck, readSnapshotMessage, SnapshotSender } from '../../../src/replication/stream/snapshot.ts'
 import type { Store } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -29,7 +30,8 @@ class Copying {
   readonly from: Store = newStore()
   readonly to: Store = newStore()
   readonly totals = { bytes: 0, entries: 0 }
-  readonly sender = new SnapshotSender(peer('to'), this.clock, this.from, this.totals)
+  readonly discards = new Discards({ clock: this.clock, store: this.from })
+  readonly sender = new SnapshotSender(peer('to'), this.clock, this.from, this.discards, this.totals)
   readonly done: string[] = []
   /** Slot and key, as they arrived. */
   readonly arrived: string[] = []
@@ -45,7 +47,7 @@ class Copying {
         assert.is(slot, slotOf(read.key, read.keyStart, read.keyEnd))
         this.to.apply(read, 0)
       })
-      back.send(encodeSnapshotAck(number, new Set()))
+      back.send(encodeSnapshotAck(number as number, new Set()))
     })
     this.sender.opened(this.out)
     return this
@@ -72,6 +74,15 @@ class Copying {
     return a.high === b.high && a.low === b.low && this.from.slotEntries(slot) === this.to.slotEntries(slot)
   }
 }
+
+test('a large slot is sent without the entries that it is discarding', () => {
+  const copying = new Copying().connect()
+  const slot = copying.fill('x', 10_000)
+  copying.send(slot)
+  copying.discards.begin(slot, ({ ms }) => ms > 5)
+  copying.clock.advance(200)
+  assert.equal([copying.done, copying.arrived.length], [[`${slot} true`], 5])
+})
 
 test('a slot arrives completely, and its job is done after the acknowledgement', () => {
   const copying = new Copying().connect()

@@ -98,7 +98,9 @@ class Scene {
     this.watermarks.onDeposed(SLOT, peer('other'))
     this.table.adopt(SLOT, term('other', 2))
     this.known.raise(SLOT, { ms: watermarkMs, counter: 0 })
-    return this.watermarks.discardBelowWatermark(SLOT)
+    const before = this.watermarks.staleEntriesDiscardedTotal
+    this.watermarks.discardBelowWatermark(SLOT)
+    return this.watermarks.staleEntriesDiscardedTotal - before
   }
 }
 
@@ -233,7 +235,8 @@ test('a copy that is not in sync keeps what its stream has brought, if the strea
     scene.store.apply(entry(`{${KEY}}streamed`, 'v', 200), 0)
     scene.known.raise(SLOT, { ms: 300, counter: 0 })
     stream.position.ms = positionMs
-    return scene.watermarks.discardBelowWatermark(SLOT)
+    scene.watermarks.discardBelowWatermark(SLOT)
+    return scene.watermarks.staleEntriesDiscardedTotal
   }
   assert.is(discarded(301), 1)
   assert.is(discarded(300), 2)
