@@ -221,8 +221,32 @@ export interface Cluster {
   ): void
 }
 
+/** All keys of a database that is not sharded, at its primary. */
+export interface LocalKeys {
+  /** Including expired keys that were not removed yet. O(1). */
+  readonly size: number
+
+  /** `null` without keys, and perhaps if nearly all have expired. */
+  randomKey(): Buffer | null
+
+  /**
+   * Visits the keys with a prefix in byte order, until `visit` returns false. The entry is valid
+   * during the call. O(keys with the prefix).
+   */
+  visit(prefix: Buffer, visit: (entry: Entry) => boolean): void
+
+  /** Deletes all keys here, and soon in the other copies. Throws `CacheError`. */
+  flush(): void
+}
+
 /** One database of the cache. */
 export interface Cache {
+  /** Its number, from 0 to 15. */
+  readonly database: number
+
+  /** Only for an atomic request whose keys are all in databases that are not sharded. */
+  readonly local: LocalKeys
+
   readonly limits: Limits
 
   /**

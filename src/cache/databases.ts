@@ -3,7 +3,7 @@
  * of its own (see `model/stored-key.ts`). HTTP, text and gRPC use database 0.
  *
  * The slot of a stored key is the slot of the client's key, so a key can be moved between databases
- * within its slot.
+ * within its slot. Databases that are not sharded share one slot (`model/slot.ts`).
  */
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
@@ -36,6 +36,7 @@ import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
 import { executeListStart } from './execute/list-batch.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
+import { LocalDatabase } from './local-database.ts'
 import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
@@ -51,6 +52,8 @@ function restoreKey(entry: Entry): Entry {
 
 /** One database of the cache, as its clients see it. */
 export class Database implements Cache {
+  readonly database: number
+  readonly local: LocalDatabase
   readonly limits: Limits
   readonly maxStaleMs: number
   readonly ack: AckMode
@@ -64,7 +67,6 @@ export class Database implements Cache {
   readonly #commands: ClusterCommands
   readonly #orderedScan: OrderedScan
   readonly #cursorScan: CursorScan
-  readonly #index: number
   /** Databases for Redis clients, which may use an empty key. */
   readonly #selected: Database[]
   readonly #isSelected: boolean
@@ -88,7 +90,8 @@ export class Database implements Cache {
     this.#commands = cache.commands
     this.#orderedScan = cache.orderedScan
     this.#cursorScan = cache.cursorScan
-    this.#index = index
+    this.database = index
+    this.local = new LocalDatabase(cache.context, cache.commands, index)
     this.#selected = selected ?? []
     this.#isSelected = selected !== null
   }
@@ -117,7 +120,7 @@ export class Database implements Cache {
   }
 
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
-    if (this.#index !== 0) return 0
+    if (this.database !== 0) return 0
     const { buffer, count, keyStart, keyEnd } = batch
     let plain = 0
     while (plain < count && buffer[keyStart[plain] as number] !== 0 && keyEnd[plain] !== keyStart[plain]) plain++
@@ -136,7 +139,7 @@ export class Database implements Cache {
   atomically(request: AtomicRequest): void {
     this.#cache.atomically({
       ...request,
-      keys: request.keys.map((key) => storedKey(this.#index, key)).concat(request.storedKeys ?? []),
+      keys: request.keys.map((key) => storedKey(this.database, key)).concat(request.storedKeys ?? []),
       run: (execute) => request.run(this.#executeStored(execute)),
     })
   }
@@ -205,7 +208,7 @@ export class Database implements Cache {
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
-    const wholeDatabase = prefix.length === 0 && this.#index === 0
+    const wholeDatabase = prefix.length === 0 && this.database === 0
     const scan = this.#orderedScan.scan({
       prefix: wholeDatabase ? prefix : this.#bytes(prefix),
       suffix,
@@ -219,7 +222,7 @@ export class Database implements Cache {
   }
 
   scanSlots(cursor: number, count: number, done: Done<SlotPage>): void {
-    this.#cursorScan.page(cursor, count, this.#index, mapDone(done, restoreKeys))
+    this.#cursorScan.page(cursor, count, this.database, mapDone(done, restoreKeys))
   }
 
   exportSlots(cursor: number, done: Done<SlotPage>): void {
@@ -227,18 +230,18 @@ export class Database implements Cache {
   }
 
   size(done: Done<number>): void {
-    this.#commands.sizes(mapDone(done, (sizes) => sizes[this.#index]?.keys ?? 0))
+    this.#commands.sizes(mapDone(done, (sizes) => sizes[this.database]?.keys ?? 0))
   }
 
   randomKey(done: Done<Buffer | null>): void {
     this.#commands.randomKey(
-      this.#index,
+      this.database,
       mapDone(done, (key) => (key === null ? null : clientKey(key))),
     )
   }
 
   flush(done: Done<FlushResult>): void {
-    this.#commands.flush(this.#index, done)
+    this.#commands.flush(this.database, done)
   }
 
   flushAll(done: Done<FlushResult>): void {
@@ -249,33 +252,33 @@ export class Database implements Cache {
     const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#commands.invalidateTags(this.#hashes(group.tags), done)
-    else this.#commands.invalidate(storedKey(this.#index, group), done)
+    else this.#commands.invalidate(storedKey(this.database, group), done)
   }
 
   count(group: KeyGroup, done: Done<number>): void {
     const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
-    else this.#commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
+    else this.#commands.count({ prefix: storedKey(this.database, group), hashes: [] }, done)
   }
 
   #hashes(tags: readonly Buffer[]): number[] {
-    return tags.map((tag) => hashTag(this.#index, tag))
+    return tags.map((tag) => hashTag(this.database, tag))
   }
 
   /** Sets the stored keys of an operation. Has no effect on an operation that has them. */
   #storeKeys(operation: Operation): void {
     const { code, key, keyStart, keyEnd } = operation
     const hasTwoKeys = code === Op.Rename || code === Op.Copy
-    const isPlain = this.#index === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
+    const isPlain = this.database === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain) return
     // The cache refuses empty keys.
     const hasEmptyKey = keyEnd === keyStart || (hasTwoKeys && operation.valueEnd === operation.valueStart)
-    if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.#index)
+    if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.database)
   }
 
   #bytes(key: Bytes): Buffer {
-    return storedKey(this.#index, Buffer.from(key))
+    return storedKey(this.database, Buffer.from(key))
   }
 }
 

@@ -14,7 +14,7 @@ import { CacheError, type ErrorCode } from '../model/errors.ts'
 import { Item, ValueKind } from '../model/item.ts'
 import type { EventCode } from '../model/key-event.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
-import { slotOf, slotOfClientKey } from '../model/slot.ts'
+import { slotIn, slotOf } from '../model/slot.ts'
 import { storedKey } from '../model/stored-key.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
@@ -290,14 +290,17 @@ export class Operation extends Item {
     return this.setKey(NO_BYTES).setValue(NO_BYTES).setVersion(0, 0, '')
   }
 
-  /** The slot of the key. */
-  get slot(): number {
-    return (this.isStored ? slotOf : slotOfClientKey)(this.key, this.keyStart, this.keyEnd)
+  /** The slot of the key. `database` is that of the cache that executes the operation. */
+  slotIn(database: number): number {
+    const { key, keyStart, keyEnd } = this
+    return this.isStored ? slotOf(key, keyStart, keyEnd) : slotIn(database, key, keyStart, keyEnd)
   }
 
   /** The slot of the second key, for RENAME and COPY. */
-  get secondSlot(): number {
-    return (this.isStored ? slotOf : slotOfClientKey)(this.value, this.valueStart, this.valueEnd)
+  secondSlotIn(database: number): number {
+    const { value, valueStart, valueEnd } = this
+    if (this.isStored) return slotOf(value, valueStart, valueEnd)
+    return slotIn(this.targetDatabase ?? database, value, valueStart, valueEnd)
   }
 
   /** Binds the operation to a database, whichever cache executes it. */

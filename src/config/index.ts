@@ -9,7 +9,7 @@ import { type OtlpProtocol, readOtlpProtocol } from './otlp.ts'
 import { configWarnings } from './warnings.ts'
 
 export { ConfigError } from './config-error.ts'
-export type { DiscoveryKind, LogLevel, Options } from './option-table.ts'
+export { type DiscoveryKind, databaseBits, type LogLevel, type Options } from './option-table.ts'
 export { helpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'

@@ -63,6 +63,7 @@ export interface Options {
   readonly podUid: string | null
   readonly zone: string | null
   readonly replicas: number
+  readonly unshardedDatabases: string
   readonly partition: 'serve' | 'refuse'
   readonly startWaitMs: number
   readonly maxMemoryBytes: number
@@ -347,6 +348,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     higher: 'more members can crash at the same time without data loss; each write needs more memory and traffic',
     lower: 'with 0, the entries of a crashed member are lost; a planned stop still transfers them first',
   },
+  unshardedDatabases: {
+    type: {
+      kind: 'text',
+      pattern: /^(?:none|all|(?:1[0-5]|\d)(?:,(?:1[0-5]|\d)){0,15})$/,
+      rule: 'none, all, or a comma-separated list of databases from 0 to 15',
+    },
+    fallback: 'none',
+    doc:
+      'Redis databases whose keys stay together on one primary and its replicas. Scripts may use keys there that they do not declare, and every ' +
+      'script, transaction and command is atomic. All members need the same value, so a change needs a stop of all members and empty data directories.',
+  },
   partition: {
     type: { kind: 'choice', values: ['serve', 'refuse'] },
     fallback: 'serve',
@@ -555,6 +567,12 @@ export function flagOf(name: keyof Options): string {
 /** Returns `JACKDAW_HTTP_PORT` for `httpPort`. */
 export function envOf(name: keyof Options): string {
   return `${ENVIRONMENT_PREFIX}${words(name).join('_').toUpperCase()}`
+}
+
+/** Returns a bit for each database in the value of `unshardedDatabases`. */
+export function databaseBits(databases: string): number {
+  if (databases === 'none' || databases === 'all') return databases === 'all' ? 0xffff : 0
+  return databases.split(',').reduce((bits, database) => bits | (1 << Number(database)), 0)
 }
 
 function tlsOf(port: string): OptionRow<TlsMode> {

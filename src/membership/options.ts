@@ -121,3 +121,9 @@ export const SETTLE_WAIT_MS = 2_000
 export const ENOUGH_CLOCKS = 5
 /** Older clocks do not count. Every live member reports its clock once per round of probes. */
 export const STALE_CLOCK_MS = 120_000
+
+/**
+ * For how long a member counts that has other keys or other databases that are not sharded. Members
+ * contact each address every 2.5 s before they have joined, and every 5 to 10 s later.
+ */
+export const DISAGREEMENT_MS = 15_000

@@ -36,6 +36,7 @@ import { Seeds } from './gossip/seeds.ts'
 import type { Member, MemberMeta, MembershipEvents } from './membership.ts'
 import {
   ANNOUNCE_INTERVAL_MS,
+  DISAGREEMENT_MS,
   GOSSIP_INTERVAL_MS,
   HINT_INTERVAL_MS,
   JOIN_PROBES,
@@ -63,6 +64,8 @@ export interface SwimParts {
   readonly self: OwnIdentity
   /** Members of other clusters are ignored. */
   readonly clusterId: string
+  /** A bit for each database. Members with other bits are ignored, too. Default: 0. */
+  readonly unshardedDatabases?: number
   readonly events: MembershipEvents
   /** Number of messages that were rejected because of their signature. */
   readonly unsignedTotal?: () => number
@@ -93,6 +96,7 @@ export class Swim {
   readonly #left: (() => void)[] = []
   #packetsReceivedTotal = 0
   #packetsRefusedTotal = 0
+  #shardingDifferedMs = Number.NEGATIVE_INFINITY
 
   /** Throws a `RangeError` if the name, the generation or the meta does not fit into a record. */
   constructor(parts: SwimParts) {
@@ -105,7 +109,7 @@ export class Swim {
     }
     const context: Context = {
       ...parts,
-      codec: new Codec(parts.clusterId),
+      codec: new Codec(parts.clusterId, parts.unshardedDatabases),
       own: new OwnRecord(self, randomBelow(random, 2 ** 32)),
       list: new MemberList(random),
       awareness: new Awareness(),
@@ -128,9 +132,10 @@ export class Swim {
     this.#seeds = new Seeds(random)
   }
 
-  /** Another member has responded in the last 15 s, but with none of this member's keys. */
-  get keysDiffer(): boolean {
-    return this.#parts.keysDiffer?.() ?? false
+  /** Why this member and another one of its cluster have rejected each other in the last 15 s. */
+  get disagreement(): 'keys' | 'sharding' | null {
+    if (this.#parts.keysDiffer?.() === true) return 'keys'
+    return this.#context.clock.now() - this.#shardingDifferedMs < DISAGREEMENT_MS ? 'sharding' : null
   }
 
   /** Starts probes and gossip, and joins through the seeds. */
@@ -404,7 +409,11 @@ export class Swim {
 
   #refuse(reason: string, from: Address): void {
     this.#packetsRefusedTotal++
-    this.#context.logger.debug({ reason, from }, 'gossip message rejected')
+    const { clock, logger } = this.#context
+    logger.debug({ reason, from }, 'gossip message rejected')
+    if (reason !== 'sharding') return
+    if (this.disagreement === null) logger.error({ from }, 'another member has another value of unshardedDatabases')
+    this.#shardingDifferedMs = clock.now()
   }
 
   // Probes.

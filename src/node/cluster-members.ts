@@ -157,7 +157,7 @@ export class ClusterMembers implements Members {
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
     const { name, startWaitMs } = this.#options
-    if (!isLoaded || this.#membership.keysDiffer) return false
+    if (!isLoaded || this.#membership.disagreement !== null) return false
     if (candidates.every((other) => other.name === name) && wanted.every((other) => other === name)) return true
     const waitedMs = this.#clock.now() - this.#discoveredMs
     return waitedMs >= startWaitMs || (waitedMs >= NOT_RUNNING_MS && this.unknown().length === 0)

@@ -29,7 +29,7 @@ import { MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
-import { slotOf } from '../model/slot.ts'
+import { setUnshardedDatabases, slotOf } from '../model/slot.ts'
 import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { TimeHistory } from '../model/time-history.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
@@ -63,6 +63,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly advertiseDomain?: string | null
   /** What happens to writes without a majority. */
   readonly partition: 'serve' | 'refuse'
+  /** A bit for each database that is not sharded. Applies to the whole process. Default: 0. */
+  readonly unshardedDatabases?: number
   readonly podUid: string
   readonly zone: string
   readonly maxMemoryBytes: number
@@ -144,6 +146,7 @@ export class Node {
   #closed = false
 
   constructor(options: NodeOptions, parts: NodeParts) {
+    setUnshardedDatabases(options.unshardedDatabases ?? 0)
     this.#options = options
     this.#parts = parts
     const { clock, random, logger } = parts
@@ -293,7 +296,9 @@ export class Node {
 
   #notReadyReason(): string {
     if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
-    if (this.#membership.keysDiffer) return 'another member has no member key, or other ones'
+    const { disagreement } = this.#membership
+    if (disagreement === 'keys') return 'another member has no member key, or other ones'
+    if (disagreement === 'sharding') return 'another member has another value of unshardedDatabases'
     if (!this.#clockSync.settled) return 'waiting for the clock of another member'
     const { unownedSlots, inSyncSlots } = this.#replication.stats()
     return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`
@@ -602,11 +607,11 @@ export class Node {
 
   /**
    * Requires that this member has met another one or may start alone, that no member has rejected
-   * its keys, that its clock has settled, and that its streams reach most members.
+   * it, that its clock has settled, and that its streams reach most members.
    */
   #mayStartFailover(): boolean {
     // A rolling update must stop at this member. It would start a second cache.
-    if (!this.#ready && this.#membership.keysDiffer) return false
+    if (!this.#ready && this.#membership.disagreement !== null) return false
     return (
       this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
     )

@@ -1,7 +1,8 @@
 /**
  * The format of the files on disk.
  *
- *     file     "JDKDATA" | u8 version | text cluster | text member | batches
+ *     file     "JDKDATA" | u8 version | text cluster | text member |
+ *              u16 bits of the databases that are not sharded | batches
  *     batch    u32 mark | u32 length | u32 CRC-32 of the records | u32 CRC-32 of these three
  *              | records
  *     record   u8 1 | entry, as between members
@@ -41,7 +42,7 @@ export const RECORD_MEMORY_LIMIT = 9
 export const RECORD_CHECKPOINT = 10
 
 const MAGIC = 'JDKDATA'
-const VERSION = 3
+const VERSION = 4
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 16
@@ -53,10 +54,18 @@ export const BATCH_BYTES = 256 * 1024
 export interface Owner {
   readonly clusterId: string
   readonly name: string
+  /** A bit for each database. They decide the slots of entries. Default: 0. */
+  readonly unshardedDatabases?: number
 }
 
-export function fileHeader({ clusterId, name }: Owner): Buffer {
-  return new ByteWriter(64).raw(Buffer.from(MAGIC)).u8(VERSION).text(clusterId).text(name).toBuffer()
+export function fileHeader({ clusterId, name, unshardedDatabases = 0 }: Owner): Buffer {
+  return new ByteWriter(64)
+    .raw(Buffer.from(MAGIC))
+    .u8(VERSION)
+    .text(clusterId)
+    .text(name)
+    .u16(unshardedDatabases)
+    .toBuffer()
 }
 
 /** Returns `null` if the header is damaged. Throws an `Error` for another version. */
@@ -68,7 +77,7 @@ export function readFileHeader(reader: ByteReader, file: string): Owner | null {
       const release = version > VERSION ? 'a later' : 'an earlier'
       throw new Error(`${file} was written by ${release} release of Jackdaw (format ${version}, not ${VERSION})`)
     }
-    return { clusterId: reader.text(), name: reader.text() }
+    return { clusterId: reader.text(), name: reader.text(), unshardedDatabases: reader.u16() }
   } catch (error) {
     if (error instanceof MalformedError) return null
     throw error

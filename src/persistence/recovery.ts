@@ -30,6 +30,7 @@ import { EntryHandle } from '../model/entry-handle.ts'
 import { decodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
+import { DATABASES } from '../model/stored-key.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
 import { compareVersions } from '../model/version.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
@@ -488,12 +489,20 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   const reader = new ByteReader(buffer, 0, Math.min(buffer.length, MAX_HEADER_BYTES))
   const found = readFileHeader(reader, file)
   if (found === null) return 0
-  const { clusterId, name } = found
+  const { clusterId, name, unshardedDatabases = 0 } = found
   if (clusterId !== owner.clusterId)
     throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
   if (name !== owner.name && name !== '' && owner.name !== '')
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
     )
+  // Each directory would have only a part of a slot, and one of these parts would win.
+  if (unshardedDatabases !== (owner.unshardedDatabases ?? 0)) {
+    const databases = Array.from({ length: DATABASES }, (_, i) => i).filter((i) => (unshardedDatabases >> i) & 1)
+    throw new Error(
+      `the data was written with unshardedDatabases=${databases.join(',') || 'none'}: ` +
+        'keep that value, or use an empty folder and restore a backup',
+    )
+  }
   return reader.at
 }

@@ -24,6 +24,8 @@ export interface GossipOptions {
   readonly port: number
   /** Members of other clusters are ignored. */
   readonly clusterId: string
+  /** A bit for each database. Members with other bits are ignored, too. Default: 0. */
+  readonly unshardedDatabases?: number
   readonly keys: KeyRing
 }
 
@@ -37,17 +39,19 @@ export class Gossip {
   readonly port: number
   readonly #parts: GossipParts
   readonly #clusterId: string
+  readonly #unshardedDatabases: number
   readonly #sockets: readonly [UdpPackets, TcpExchanges]
   readonly #keys: KeyRing
 
   private constructor(
-    { clusterId, keys }: GossipOptions,
+    { clusterId, unshardedDatabases = 0, keys }: GossipOptions,
     port: number,
     parts: GossipParts,
     sockets: readonly [UdpPackets, TcpExchanges],
   ) {
     this.port = port
     this.#clusterId = clusterId
+    this.#unshardedDatabases = unshardedDatabases
     this.#keys = keys
     this.#parts = parts
     this.#sockets = sockets
@@ -80,6 +84,7 @@ export class Gossip {
       packets,
       exchanges,
       clusterId: this.#clusterId,
+      unshardedDatabases: this.#unshardedDatabases,
       self,
       events,
       unsignedTotal,

@@ -7,7 +7,7 @@
  * told that this one has left.
  */
 import { ACK_MODES } from '../cache/operation.ts'
-import type { Options, OtlpProtocol } from '../config/index.ts'
+import { databaseBits, type Options, type OtlpProtocol } from '../config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -126,6 +126,7 @@ export class Server {
         forwardTimeoutMs: options.forwardTimeoutMs,
         maxStaleMs: options.maxStaleMs,
         ack: ACK_MODES.get(options.ack),
+        unshardedDatabases: databaseBits(options.unshardedDatabases),
         partition: options.partition,
         startWaitMs: options.startWaitMs,
         usesKubernetes: options.discovery === 'kubernetes',
@@ -316,9 +317,10 @@ interface Sockets {
 
 async function openSockets(options: Options, { clock, random, logger }: ServerParts): Promise<Sockets> {
   const { host, clusterId } = options
+  const unshardedDatabases = databaseBits(options.unshardedDatabases)
   const keys = await MemberKeys.open(options, clock, logger)
   const gossip = await Gossip.open(
-    { host, port: options.gossipPort, clusterId, keys: keys.gossip },
+    { host, port: options.gossipPort, clusterId, unshardedDatabases, keys: keys.gossip },
     { clock, random, logger },
   )
   const streams = new GrpcStreams(clock, keys.streams)
@@ -332,13 +334,13 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
 
 async function openPersistence(
   path: string,
-  { clusterId, name, discovery, persistSync, seeds }: Options,
+  { clusterId, name, discovery, persistSync, seeds, unshardedDatabases }: Options,
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
   // The default name is the host name, which can change. Only a member of a cluster must keep it.
   const isAlone = discovery === 'static' && seeds.length === 0
-  const owner = { clusterId, name: isAlone ? '' : name }
+  const owner = { clusterId, name: isAlone ? '' : name, unshardedDatabases: databaseBits(unshardedDatabases) }
   const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
     (error: Error) => {
       throw 'syscall' in error ? unusable(path, error) : error

@@ -3,9 +3,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ConfigError, helpText } from '../../src/config/index.ts'
 import type { Machine } from '../../src/config/machine.ts'
-import { envOf, flagOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
+import { databaseBits, envOf, flagOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
 import { type Environment, readOptions } from '../../src/config/options.ts'
-import { describe } from '../../src/config/value-type.ts'
+import { describe, parseValue } from '../../src/config/value-type.ts'
 
 const test = suite('options')
 const MIB = 2 ** 20
@@ -70,6 +70,7 @@ test('all options have defaults', () => {
     podUid: null,
     zone: null,
     replicas: 1,
+    unshardedDatabases: 'none',
     partition: 'serve',
     startWaitMs: 30_000,
     maxMemoryBytes: GIB,
@@ -354,6 +355,12 @@ test('the defaults are within the limits', () => {
 
 test('`--replicas=all` has no limit', () => {
   assert.is(read(['--replicas=all']).replicas, Number.POSITIVE_INFINITY)
+})
+
+test('the databases that are not sharded are a list, all or none', () => {
+  assert.equal(['none', 'all', '0', '15,1,1'].map(databaseBits), [0, 0xffff, 1, 0x8002])
+  for (const refused of ['16', '1,', '1,all', '-1'])
+    assert.throws(() => parseValue(OPTION_TABLE.unshardedDatabases.type, 'it', refused), /must be none, all, or/)
 })
 
 test.run()

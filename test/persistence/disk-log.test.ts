@@ -299,10 +299,10 @@ test('files of a later format are refused, and stay as they are', async () => {
   const clock = new FakeClock()
   const { disk } = await Process.start(clock, new FakeDisk(clock))
   clock.advance(1000)
-  disk.files.get('snapshot-1')?.bytes.writeUInt8(4, 'JDKDATA'.length)
+  disk.files.get('snapshot-1')?.bytes.writeUInt8(5, 'JDKDATA'.length)
   const later = new FakeDisk(clock, disk.files)
   const refusal = await Process.start(clock, later).catch((error: Error) => error.message)
-  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 4, not 3)')
+  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 5, not 4)')
   assert.equal([[...later.files.keys()], later.usedBytes], [[...disk.files.keys()], disk.usedBytes])
 })
 
@@ -323,6 +323,8 @@ test('data of another member is refused', async () => {
       "the data belongs to the member 'm', not to 'other': set the name, or use another folder",
     )
   }
+  const unsharded = new Recovery(store, clock).run(disk, { clusterId: 'c', name: 'm', unshardedDatabases: 1 })
+  assert.match(await unsharded.then(String, String), 'the data was written with unshardedDatabases=none: keep')
 })
 
 test('changes are written to the old log while the next one is created', async () => {

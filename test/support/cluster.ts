@@ -30,6 +30,8 @@ export interface ClusterOptions {
   readonly codeOf?: (name: string) => NodeCode | undefined
   /** The member keys of a process that starts. Default: gossip is not signed. */
   readonly keysOf?: (name: string) => KeyRing
+  /** The databases that a starting member says are not sharded. Keys follow `node`. */
+  readonly gossipedDatabasesOf?: (name: string) => number
 }
 
 /** The parts of a member that depend on its version. */
@@ -140,7 +142,8 @@ export class Cluster {
         random,
         logger,
         membership: (self, events) => {
-          const parts = { clock, random, logger, clusterId: 'simulated', self, events }
+          const unshardedDatabases = this.#options.gossipedDatabasesOf?.(name) ?? 0
+          const parts = { clock, random, logger, clusterId: 'simulated', unshardedDatabases, self, events }
           const [packets, exchanges] = [machine.packets(GOSSIP_PORT), machine.exchanges(GOSSIP_PORT)]
           const keys = this.#options.keysOf?.(name)
           if (keys === undefined) return new code.Swim({ ...parts, packets, exchanges })

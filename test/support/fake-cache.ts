@@ -47,6 +47,10 @@ export const FAKE_WRITER = 'fake'
 const WIPED = 0x58
 
 export class FakeCache implements Cache {
+  readonly database = 0
+  get local(): Cache['local'] {
+    return assert.fail('databases that are not sharded are not faked')
+  }
   maxStaleMs = 0
   ack: AckMode = AckMode.Local
   readonly limits: Limits

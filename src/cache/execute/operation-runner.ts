@@ -190,7 +190,7 @@ export class OperationRunner {
    */
   refusalOf(list: readonly Operation[]): 'OUTCOME_UNKNOWN' | 'OUT_OF_MEMORY' | null {
     const repeated = list.filter(({ firstSentMs }) => firstSentMs !== 0)
-    if (repeated.some((one) => this.#mayUndo(one, this.#lookUp(one, one.slot)))) return 'OUTCOME_UNKNOWN'
+    if (repeated.some((one) => this.#mayUndo(one, this.#lookUp(one, slotOf(one.keyBytes()))))) return 'OUTCOME_UNKNOWN'
     const stores = list.some(({ code }) => operationRow(code)?.stores)
     return stores && !this.hasRoom ? 'OUT_OF_MEMORY' : null
   }

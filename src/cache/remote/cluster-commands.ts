@@ -118,6 +118,14 @@ export class ClusterCommands implements Cluster {
     })
   }
 
+  /** Flushes a database whose entries all have their primary here, so no other clock counts. */
+  flushAtOnce(database: number): void {
+    if (this.#context.ownership.refusesWrites) throw writesRefused()
+    const stamp = this.#withMargin(this.#latest())
+    this.#flushHere(stamp, database)
+    this.#tellOthers(FLUSH, { stamp, database }, [], () => {})
+  }
+
   /** Invalidates the keys with a stored prefix. See `Cache.invalidate`. */
   invalidate(prefix: Buffer, done: Done<FlushResult>): void {
     if (this.#context.store.rules.isFull) {

@@ -47,6 +47,8 @@ export interface Request {
   readonly slot: number
   /** The keys that the request reads or writes. */
   keys(): readonly Buffer[]
+  /** It may use other keys of the slot, too. So it waits until a failover has fetched all. */
+  readonly usesAnyKey?: boolean
   /** Memory of the request while it waits. */
   readonly bytes: number
   readonly timing: Timing | null

@@ -207,7 +207,7 @@ export class RequestRouter {
       })
     } else if (admission === 'execute') {
       this.#executeNow(pending)
-    } else if (this.#asking >= MAX_FETCHING || this.#closed) {
+    } else if (this.#asking >= MAX_FETCHING || this.#closed || request.usesAnyKey === true) {
       this.#enqueue(pending)
     } else {
       this.#asking++

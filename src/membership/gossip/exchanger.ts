@@ -36,7 +36,9 @@ export class Exchanger {
     exchanges.onExchange((message, from, respond) => {
       turn(() => {
         const asked = this.#decode(message, from)
-        if (asked?.type === 'push-pull') {
+        // The other member rejects this response, and so it learns of the difference, too.
+        if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
+        else if (asked?.type === 'push-pull') {
           this.#merge(asked)
           respond(codec.encodeExchange(this.#state(list.all())))
         } else if (asked?.type === 'ping') {
@@ -84,14 +86,17 @@ export class Exchanger {
   ): void {
     const { codec, exchanges, turn } = this.#context
     exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, response) => {
-      turn(() => done(response === null ? null : this.#decode(response, to)))
+      turn(() => {
+        const decoded = response === null ? null : this.#decode(response, to)
+        done(decoded === 'sharding' ? null : decoded)
+      })
     })
   }
 
-  #decode(message: Buffer, from: Address): ExchangeMessage | null {
+  #decode(message: Buffer, from: Address): ExchangeMessage | 'sharding' | null {
     const decoded = this.#context.codec.decodeExchange(message)
     if (decoded.ok) return decoded.value
     this.#refused(decoded.reason, from)
-    return null
+    return decoded.reason === 'sharding' ? 'sharding' : null
   }
 }

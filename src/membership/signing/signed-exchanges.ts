@@ -15,11 +15,10 @@ import type { Clock } from '../../lib/clock.ts'
 import { type Random, randomBelow } from '../../lib/random.ts'
 import type { Done } from '../../model/errors.ts'
 import type { Address, ExchangeTransport } from '../../transport/transport.ts'
+import { DISAGREEMENT_MS } from '../options.ts'
 import { CODE_BYTES, type KeyRing } from './key-ring.ts'
 
 const NONCE_BYTES = 8
-/** Members contact each address every 2.5 s before they have joined, and every 5 to 10 s later. */
-const KEYS_DIFFER_MS = 15_000
 
 export class SignedExchanges implements ExchangeTransport {
   readonly #inner: ExchangeTransport
@@ -46,7 +45,7 @@ export class SignedExchanges implements ExchangeTransport {
 
   /** Whether a response was rejected within the last 15 s. */
   get keysDiffer(): boolean {
-    return this.#clock.now() - this.#rejectedMs < KEYS_DIFFER_MS
+    return this.#clock.now() - this.#rejectedMs < DISAGREEMENT_MS
   }
 
   exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void {

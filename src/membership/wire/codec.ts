@@ -6,8 +6,9 @@
  *     exchange  head | type u8, length u32, body                               (at most 4 MiB)
  *
  * The cluster is the start of the SHA-256 of its id. Pod addresses are reused, and a packet that
- * reaches another cluster must not introduce members there. Senders without a common protocol
- * version are rejected.
+ * reaches another cluster must not introduce members there. Its last 16 bits are inverted for the
+ * databases that are not sharded, because members must agree on the slots of keys. Senders without
+ * a common protocol version are rejected.
  *
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.
@@ -36,7 +37,7 @@ export type PushPull = Message<'push-pull'>
 export type GossipMessage = Ping | PingRequest | Ack | Message<'nack'> | Message<'member'>
 export type ExchangeMessage = PushPull | Ping | Ack
 
-export type DecodeFailure = 'malformed' | 'foreign' | 'protocol'
+export type DecodeFailure = 'malformed' | 'foreign' | 'sharding' | 'protocol'
 export type Decoded<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly reason: DecodeFailure }
@@ -49,6 +50,7 @@ const EXCHANGE_OVERHEAD_BYTES = 256
 
 const MAGIC = 0x4a44
 const CLUSTER_BYTES = 8
+const SHARDING_AT = CLUSTER_BYTES - 2
 /** Head and count of a packet. The rest of `maxPacketBytes` is for messages. */
 export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 1
 
@@ -105,8 +107,9 @@ const BODIES = {
 export class Codec {
   readonly #cluster: Buffer
 
-  constructor(clusterId: string) {
+  constructor(clusterId: string, unshardedDatabases: number = 0) {
     this.#cluster = createHash('sha256').update(clusterId).digest().subarray(0, CLUSTER_BYTES)
+    this.#cluster.writeUInt16BE(this.#cluster.readUInt16BE(SHARDING_AT) ^ unshardedDatabases, SHARDING_AT)
   }
 
   /** `messages` come from `encodeMessage`. At most 255. */
@@ -150,7 +153,9 @@ export class Codec {
     try {
       const reader = new ByteReader(bytes)
       if (reader.u16() !== MAGIC) return { ok: false, reason: 'malformed' }
-      if (!reader.raw(CLUSTER_BYTES).equals(this.#cluster)) return { ok: false, reason: 'foreign' }
+      const cluster = reader.raw(CLUSTER_BYTES)
+      if (cluster.compare(this.#cluster, 0, SHARDING_AT, 0, SHARDING_AT) !== 0) return { ok: false, reason: 'foreign' }
+      if (!cluster.equals(this.#cluster)) return { ok: false, reason: 'sharding' }
       const min = reader.u8()
       const max = reader.u8()
       reader.u8()

@@ -11,7 +11,7 @@ import { durationOf } from '../../lib/words.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import type { Done } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
-import { slotOfClientKey } from '../../model/slot.ts'
+import { slotIn } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import { tagNames } from '../../model/tags.ts'
 import { formatVersion } from '../../model/version.ts'
@@ -38,7 +38,7 @@ export function explainKey(
   key: Buffer,
   done: Done<KeyExplanation>,
 ): void {
-  const place = placeOf(cache.topology, slotOfClientKey(key, 0, key.length))
+  const place = placeOf(cache.topology, slotIn(database, key))
   const read = new Operation().reset(Op.Get).setKey(key)
   read.flags = Flag.NoValue | Flag.NoTouch | Flag.AnyType
   cache.execute(read, (error, outcome) => {

@@ -22,7 +22,7 @@ const TOUCHED = ['no', 'maybe', 'yes'] as const
  * kind of operation that met it, and whether another of the operations has written something.
  */
 export function executeInParallel(
-  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
   clock: Clock,
   operations: readonly Operation[],
   each: (index: number, outcome: Outcome) => void,
@@ -35,7 +35,7 @@ export function executeInParallel(
   let partly = false
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
-    const slot = operation.slot
+    const slot = operation.slotIn(cache.database)
     const onSlot = slots.get(slot) ?? { open: 0, latest: operation }
     if (onSlot.open > 0) {
       operation.batch = onSlot.latest.batch
@@ -64,7 +64,7 @@ export function executeInParallel(
 
 /** Deletes keys, each by itself. Returns the number of those that existed. */
 export function deleteInParallel(
-  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
   clock: Clock,
   keys: readonly Buffer[],
   ack: AckMode,
@@ -120,7 +120,8 @@ export function executeBySlot(
 ): void {
   const errors: (CacheError | null)[] = new Array(operations.length).fill(null)
   const slots = new Map<number, number[]>()
-  for (const [index, { slot }] of operations.entries()) {
+  for (const [index, operation] of operations.entries()) {
+    const slot = operation.slotIn(cache.database)
     const indices = slots.get(slot)
     if (indices === undefined) slots.set(slot, [index])
     else indices.push(index)

@@ -71,6 +71,10 @@ export class UserCache {
     return this.#barrier
   }
 
+  get database(): number {
+    return this.#cache.database
+  }
+
   /** How old the data of a read may be if the client names no limit. */
   get ack(): Cache['ack'] {
     return this.#cache.ack

@@ -163,7 +163,12 @@ export interface AtomicCommand {
    * be called again if nothing could be stored. `execute` throws a `CacheError` if an operation
    * fails. Its outcome is valid until the next one.
    */
-  readonly run: (args: Arguments, execute: Execute, reply: ReplyWriter, cache: Pick<Cache, 'cluster'>) => void
+  readonly run: (
+    args: Arguments,
+    execute: Execute,
+    reply: ReplyWriter,
+    cache: Pick<Cache, 'cluster' | 'database'>,
+  ) => void
   /**
    * For a command that blocks while its reply is null: how long at most. 0 for no limit, and
    * `undefined` if it does not block. Throws `ReplyError`. In transactions and scripts, the command
@@ -190,6 +195,8 @@ export interface SessionCommand {
   readonly part?: MemberPart
   /** For SELECT: the database of the following commands. Throws `ReplyError`. */
   readonly database?: (args: Arguments, session: Session) => number
+  /** For commands on all keys: replies at once, with `Cache.local`. Throws `ReplyError`. */
+  readonly runLocally?: (call: Omit<Call, 'later'>) => void
   /** For EVAL: what it runs. Throws `ReplyError`. */
   readonly script?: (args: Arguments, session: Session) => ScriptCall
 }

@@ -153,7 +153,10 @@ export class AtomicCommands {
       }
       try {
         if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
-        else executeCommand(command ?? resolveCommand(this.#table.find(args), args), args, execute, reply.writer, cache)
+        else {
+          const resolved = command ?? resolveCommand(this.#table.find(args), args)
+          executeCommand(resolved, args, execute, reply.writer, cache.select(database))
+        }
       } catch (error) {
         writeCacheError(reply.writer, error, this.#logger)
       }
@@ -174,15 +177,19 @@ export function runEffects(effects: ScriptUnit['effects'], error: CacheError | n
 }
 
 /** Copies of the client's keys. */
-export function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
+function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
   const keys: Buffer[] = []
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
   return keys
 }
 
-/** Also the target of MOVE or COPY in another database, which must be locked like the others. */
-function storedKeysOf(one: UnitCommand): Buffer[] {
+/**
+ * Also the target of MOVE or COPY in another database, which must be locked like the others. A
+ * script without keys gets one that leads to the slot of its database.
+ */
+export function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
+  if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
   const { action, name } = one.command
   if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys
   const operation = new Operation()

@@ -5,7 +5,7 @@
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Timer } from '../../../lib/clock.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { slotOfClientKey } from '../../../model/slot.ts'
+import { slotIn } from '../../../model/slot.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../commands/builders.ts'
@@ -126,14 +126,14 @@ function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
 
 /**
  * A command such as `BLPOP a b 0` becomes `BLPOP a 0` and `BLPOP b 0` if its keys are in several
- * slots. Each part runs at its primary. As one command, it would fetch the whole lists.
+ * slots. Each part runs at its primary. As one command, it would lock all slots.
  */
 function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
   const [first, last] = command.row.keys
   const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
   if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
-  if (new Set(keys.map((key) => slotOfClientKey(key))).size === 1) return [call]
+  if (new Set(keys.map((key) => slotIn(database, key))).size === 1) return [call]
   return keys.map((_, i) => {
     const part = new Arguments()
     part.reset(args.buffer)

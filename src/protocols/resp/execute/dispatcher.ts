@@ -13,6 +13,7 @@ import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../model/errors.ts'
+import { isSharded } from '../../../model/slot.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
 import type {
@@ -497,7 +498,12 @@ export class Dispatcher {
     if (writes && executed > 0) this.#session.writes(this.#cache)
     if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxReplyBytes)
       action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)
-    else this.#many(action, writes, args, false, executed)
+    else if (executed === 0 || isSharded(this.#cache.database)) this.#many(action, writes, args, false, executed)
+    else {
+      // All keys must be read at one moment.
+      keyBatch.takeValues()
+      this.#many(action, writes, args, false, 0)
+    }
   }
 
   /**
@@ -536,7 +542,7 @@ export class Dispatcher {
         this.#session.barrier.fail(fault)
       }
     }
-    if (action.atomic)
+    if (action.atomic || !isSharded(this.#cache.database))
       this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
     else if (writes) executeAsUnits(this.#cache, this.#session.clock, operations, save, finish)
     else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)

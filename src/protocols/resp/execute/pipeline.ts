@@ -189,7 +189,7 @@ export class Pipeline implements RequestOwner {
     request.state = 'late'
     request.keepKey()
     // Otherwise `#mayBegin` has set the slot.
-    if (this.#head === null) request.slot = operation.slot
+    if (this.#head === null) request.slot = operation.slotIn(this.#cache.database)
     request.startedMs = this.#commandStats.startedMs
     this.#countSlot(request.slot, 1)
     this.#inFlight++
@@ -209,7 +209,7 @@ export class Pipeline implements RequestOwner {
     // An operation on two keys runs alone, because only the slots of first keys are counted.
     if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
       return false
-    const slot = operation.slot
+    const slot = operation.slotIn(this.#cache.database)
     next.slot = slot
     if (this.#slotCounts === null || this.#slotCounts[slot & SLOT_MASK] === 0) return true
     const latest = this.#latestOn(slot)
@@ -327,7 +327,7 @@ export function adaptTo(session: Session, operation: Operation, writes: boolean,
   if (!writes) return
   operation.requester = session
   session.writes(cache)
-  session.writtenSlots?.add(operation.slot)
+  session.writtenSlots?.add(operation.slotIn(cache.database))
 }
 
 function hasTwoKeys({ operation }: InFlightRequest): boolean {

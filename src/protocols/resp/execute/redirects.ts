@@ -8,7 +8,7 @@
  * waits here, as it does for a standalone client.
  */
 import type { Topology } from '../../../cache/cache.ts'
-import { slotOfClientKey } from '../../../model/slot.ts'
+import { slotIn, slotOfClientKey } from '../../../model/slot.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { CROSS_SLOT } from '../commands/outcome-reply.ts'
@@ -48,19 +48,22 @@ export class ClusterRedirects {
     if (owner === 'here' || session.asking) return null
     if (owner === null) {
       const target = this.#topology.migrationTarget(slot)
-      return target === null ? null : this.#sendTo(target, 'ASK', slot)
+      return target === null ? null : this.#sendTo(target, 'ASK', command, args)
     }
     // The client accepts reads from replicas. If the copy of this member is too old, the cache
     // forwards the request to the primary.
     if (session.readStaleMs > 0 && !command.writes && this.#topology.hasCopy(slot)) return null
-    return this.#sendTo(owner, 'MOVED', slot)
+    return this.#sendTo(owner, 'MOVED', command, args)
   }
 
   /** Returns `null` if the member has no known cluster port. */
-  #sendTo(name: string, word: 'MOVED' | 'ASK', slot: number): string | null {
+  #sendTo(name: string, word: 'MOVED' | 'ASK', { row }: ResolvedCommand, args: Arguments): string | null {
     const member = this.#topology.member(name)
     if (member === undefined || member.ports.cluster === 0) return null
     this.#redirectsTotal++
+    // The client updates the slot that it has computed, also if the database is not sharded.
+    const first = keyAfter(row, args, 0)
+    const slot = slotOfClientKey(args.buffer, args.start(first), args.end(first))
     return `${word} ${slot} ${member.host}:${member.ports.cluster}`
   }
 }
@@ -71,7 +74,7 @@ const SEVERAL_SLOTS = -2
 function slotOfKeys(command: ResolvedCommand, args: Arguments): number {
   let slot = NO_KEYS
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
-    const own = slotOfClientKey(args.buffer, args.start(i), args.end(i))
+    const own = slotIn(0, args.buffer, args.start(i), args.end(i))
     if (slot !== NO_KEYS && own !== slot) return SEVERAL_SLOTS
     slot = own
   }

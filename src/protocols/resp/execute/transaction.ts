@@ -18,7 +18,7 @@ import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
-import { slotOfClientKey } from '../../../model/slot.ts'
+import { isSharded, slotOf } from '../../../model/slot.ts'
 import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
 import type { SavedOutcome, SessionCommand } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
@@ -29,7 +29,7 @@ import type { Session, Watch } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
-import { type AtomicCommands, keysOf, requirement, type UnitCommand } from './atomic-commands.ts'
+import { type AtomicCommands, requirement, storedKeysOf, type UnitCommand } from './atomic-commands.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
 export interface Queued {
@@ -166,7 +166,7 @@ export class TransactionRun {
       return
     }
     const queued = this.#queue[this.#at] as Queued
-    if (this.#at === this.#end && !divides(queued)) {
+    if (this.#at === this.#end && !divides(queued, this.#options.session.database)) {
       this.#unit = { members: [], database: this.#options.session.database }
       next(true)
       return
@@ -185,7 +185,7 @@ export class TransactionRun {
   #collect(unit: Unit, next: Next): void {
     for (
       let queued = this.#queue[this.#end];
-      queued !== undefined && !divides(queued);
+      queued !== undefined && !divides(queued, unit.database);
       queued = this.#queue[this.#end]
     ) {
       const { command, args } = queued
@@ -193,8 +193,8 @@ export class TransactionRun {
       const member = { command, args, database: unit.database, index: this.#end++ }
       if (isOnKeys(command)) unit.members.push(member)
       else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
-      else if (action.kind === 'direct' && action.script !== undefined) {
-        this.#addScript(unit, member, action.script, next)
+      else if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined) {
+        this.#addScript(unit, member, action.script ?? asScript(command), next)
         return
       }
     }
@@ -325,7 +325,7 @@ export class TransactionRun {
       }
     }
     const { barrier } = this.#options.session
-    const oneSlot = operations.length === 0 || this.#cache.cluster.alone || isOnOneSlot(operations)
+    const oneSlot = operations.length === 0 || this.#cache.cluster.alone || isOnOneSlot(operations, this.#cache)
     if (operations.length === 0) finish([])
     else if (!oneSlot && !this.#options.severalSlots) executed(new CacheError('CROSS_SLOT', CROSS_SLOT))
     else if (!oneSlot && required === 0 && !parts.some(({ spansSlots }) => spansSlots))
@@ -369,11 +369,12 @@ function isAnyOf(indices: ReadonlySet<number>, from: number, to: number): boolea
   return false
 }
 
-function isOnOneSlot(operations: readonly Operation[]): boolean {
-  const { slot } = operations[0] as Operation
+function isOnOneSlot(operations: readonly Operation[], { database }: Cache): boolean {
+  const slot = (operations[0] as Operation).slotIn(database)
   return operations.every(
     (operation) =>
-      operation.slot === slot && (operationRow(operation.code)?.twoKeys !== true || operation.secondSlot === slot),
+      operation.slotIn(database) === slot &&
+      (operationRow(operation.code)?.twoKeys !== true || operation.secondSlotIn(database) === slot),
   )
 }
 
@@ -385,15 +386,26 @@ function isOnKeys({ action }: ResolvedCommand): boolean {
  * Whether a command ends a unit. It cannot be a part of one, and must keep its place between the
  * commands on keys: it may use any key, or the following commands depend on it.
  */
-function divides({ command, args }: Queued): boolean {
+function divides({ command, args }: Queued, database: number): boolean {
   const { action, row, reads, writes, name } = command
-  if (action.kind === 'direct' && action.script !== undefined) return keyAfter(row, args, 0) === 0
+  if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined)
+    return isSharded(database) && keyAfter(row, args, 0) === 0
   return !isOnKeys(command) && (reads || writes || PREPARING.has(name))
+}
+
+const CALL_SCRIPT = Buffer.from('return redis.pcall(unpack(ARGV))')
+
+/** A command on all keys joins a unit as a script, which brings its user along to the primary. */
+function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['script']> {
+  return (args, session) => {
+    const words = Array.from({ length: args.count }, (_, i) => args.bytes(i))
+    return { session, script: CALL_SCRIPT, isSha: false, keys: [], args: words, readOnly: !writes }
+  }
 }
 
 /** One group for each slot if the unit has only scripts and plain commands, on one slot each. */
 function bySlot(members: readonly Member[]): (readonly Member[])[] {
-  const slots = members.map((member) => [...new Set(keysOf(member).map((key) => slotOfClientKey(key)))])
+  const slots = members.map((member) => [...new Set(storedKeysOf(member).map((key) => slotOf(key)))])
   if (members.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1)) return [members]
   return [...Map.groupBy(members, (_, i) => slots[i]?.[0]).values()]
 }
@@ -414,7 +426,7 @@ function prepare(member: Member, operations: Operation[], session: Session): Par
     }
     if (database !== session.database) for (const operation of operations.slice(from)) operation.storeKeys(database)
     const atomic = action.kind === 'one' || (action.kind === 'many' && action.atomic)
-    const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from))
+    const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from), cache)
     return { member, from, to: operations.length, refused: null, spansSlots }
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error

@@ -3,13 +3,14 @@
  *
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
  * keys, and each `redis.call` returns at once. A script without keys may call commands on any
- * key, and each of its calls is a request of its own.
+ * key, and each of its calls is a request of its own. In a database that is not sharded, every
+ * script is an atomic request at the primary, on any key.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { Op, type Operation, type Requester } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import { slotOfClientKey } from '../../../model/slot.ts'
+import { isSharded, slotIn } from '../../../model/slot.ts'
 import {
   type Protocol,
   parseScript,
@@ -57,6 +58,8 @@ interface Atomic {
   readonly execute: Execute
   /** Whether the script may use the key in argument `i`. */
   readonly mayUse: (args: Arguments, i: number) => boolean
+  /** The script runs at the primary of all keys of its database. */
+  readonly hasDatabase: boolean
   /** `null` unless the script may run several times. */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -98,7 +101,9 @@ const STAR = 0x2a
 /** In Redis, these commands change the state of the script alone. */
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
-const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
+const NOT_LOCAL =
+  'ERR Script attempted to access a non local key in a cluster node: ' +
+  'declare it in KEYS, or add the database to the option unshardedDatabases'
 const WAITS = 'ERR This Redis command waits for other members and is not allowed from script with keys'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
@@ -126,7 +131,8 @@ export class ScriptRunner implements Scripts {
 
   run(call: ScriptCall, done: (reply: Buffer) => void): void {
     this.#admit(call, done, (input, readOnly) => {
-      if (call.keys.length === 0) this.#runInSlices(call.session, input, readOnly, done)
+      if (call.keys.length === 0 && isSharded(call.session.database))
+        this.#runInSlices(call.session, input, readOnly, done)
       else this.#runAsUnit(call, this.#prepared(call.session, input, readOnly), done)
     })
   }
@@ -217,10 +223,11 @@ export class ScriptRunner implements Scripts {
   #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer) => void): void {
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
-    const slot = slotOfClientKey(keys[0] as Buffer)
-    const spansSlots = keys.some((key) => slotOfClientKey(key) !== slot)
+    const { database } = session
+    const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
     session.cache.atomically({
-      keys,
+      // Any key leads to the slot of a database that is not sharded.
+      keys: keys.length === 0 ? [NO_BYTES] : keys,
       stores: !script.readOnly,
       ack: session.ack,
       requester: session,
@@ -228,7 +235,7 @@ export class ScriptRunner implements Scripts {
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
         effects.length = 0
-        reply = script.run({ execute, database: session.database, spansSlots, time: { startedMs: null }, effects })
+        reply = script.run({ execute, database, spansSlots, time: { startedMs: null }, effects })
       },
       encode: script.encode,
       onResult: (result) => {
@@ -272,11 +279,12 @@ export class ScriptRunner implements Scripts {
   }
 
   /** Runs a script that another member has sent. */
-  readonly #serve: ServeScript = (request, keys, unit) => {
+  readonly #serve: ServeScript = (request, routedKeys, unit) => {
     try {
       const reader = new ByteReader(request)
       const readOnly = reader.u8() === 1
       const protocol = reader.u8() as Protocol
+      const keys = routedKeys.slice(0, reader.u32())
       const script = this.#options.scripts.keep(reader.block())
       const args: Buffer[] = []
       for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
@@ -298,12 +306,15 @@ export class ScriptRunner implements Scripts {
     const execute: Execute = (operation) => {
       // Only the declared keys are locked, not the targets of MOVE and COPY in other databases.
       const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
-      if (leavesDatabase && unit.spansSlots && !session.cache.cluster.alone) throw new ReplyError(NOT_LOCAL)
+      const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
+      if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
+        throw new ReplyError(NOT_LOCAL)
       return unit.execute(operation)
     }
     const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
     const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
-    const atomic = { execute, mayUse: this.#usable(input.keys, unit.spansSlots), repeats }
+    const hasDatabase = !isSharded(unit.database) && !mayRepeat
+    const atomic = { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, repeats }
     const context = { session, readOnly, atomic }
     // A transaction executes SELECT after its unit.
     const { database } = session
@@ -326,11 +337,11 @@ export class ScriptRunner implements Scripts {
    * The keys that an atomic script may use: if its request has keys of one slot, all keys of this
    * slot, else only the declared ones. With a single member, all keys.
    */
-  #usable(keys: readonly Buffer[], spansSlots: boolean): Atomic['mayUse'] {
+  #usable(keys: readonly Buffer[], { database, spansSlots }: ScriptUnit): Atomic['mayUse'] {
     const { cache } = this.#options
-    const slot = slotOfClientKey(keys[0] as Buffer)
+    const slot = slotIn(database, keys[0] ?? NO_BYTES)
     if (!spansSlots)
-      return (args, i) => slotOfClientKey(args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
+      return (args, i) => slotIn(database, args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
     const declared = new Set(keys.map((key) => key.toString('latin1')))
     return (args, i) => declared.has(args.text(i, 'latin1')) || cache.cluster.alone
   }
@@ -376,8 +387,11 @@ export class ScriptRunner implements Scripts {
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
-        if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
-        if (atomic?.repeats != null && command.row.channels === 'first') {
+        if (atomic?.hasDatabase && action.kind === 'direct' && action.runLocally !== undefined) {
+          action.runLocally(call)
+          finish()
+        } else if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
+        else if (atomic?.repeats != null && command.publishes) {
           checkChannel(args, 1, cache.limits)
           const once = { session, readOnly, atomic: { ...atomic, repeats: null } }
           atomic.repeats.effects.push(() => this.#command(once, call.args, new CommandReply(), () => {}))
@@ -483,10 +497,11 @@ function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Argument
   return true
 }
 
-function encodeRequest({ script, user, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
+function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
   const writer = new ByteWriter(256)
     .u8(readOnly ? 1 : 0)
     .u8(protocol)
+    .u32(keys.length)
     .block(script.body)
     .u32(args.length)
   for (const arg of args) writer.block(arg)

@@ -12,6 +12,10 @@ import { fullCache, serversOf } from '../harness.ts'
 
 const UNLOCK = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
 
+const refusal =
+  '-ERR Script attempted to access a non local key in a cluster node: ' +
+  'declare it in KEYS, or add the database to the option unshardedDatabases\r\n'
+
 const test = suite('protocols/resp/scripts')
 const start = serversOf(test)
 
@@ -209,7 +213,6 @@ test('members: a script runs on keys of any slots, wherever the client is connec
 test('members: a key of another slot is refused, unless it was declared', () =>
   withMembers(async (asks) => {
     for (const ask of asks) {
-      const refusal = '-ERR Script attempted to access a non local key in a cluster node\r\n'
       assert.is(await ask('EVAL', "return redis.pcall('get', 'other')", '1', '{key}'), refusal)
       assert.is(await ask('EVAL', "return redis.pcall('get', 'other')", '2', '{key}', '{second}'), refusal)
       assert.is(await ask('EVAL', "return redis.pcall('get', KEYS[1] .. ':undeclared')", '1', '{key}'), '$-1\r\n')
@@ -219,7 +222,6 @@ test('members: a key of another slot is refused, unless it was declared', () =>
 test('members: a script in a transaction has its slot, or only its keys if several slots are locked', () =>
   withMembers(async (asks) => {
     const script = ['EVAL', "return {redis.call('incr', KEYS[1]), redis.pcall('get', '{a}more')}", '1', '{a}']
-    const refusal = '-ERR Script attempted to access a non local key in a cluster node\r\n'
     for (const ask of asks) {
       const exec = async (): Promise<string> => {
         const queue = [['SET', '{a}', '1'], ['SELECT', '2'], ['SET', '{a}', '5'], script, ['DEL', 'b'], ['SELECT', '0']]
@@ -237,7 +239,6 @@ test('members: a script in a transaction has its slot, or only its keys if sever
 test('members: with several slots locked, MOVE and COPY do not overwrite a key of another database', () =>
   withMembers(async (asks) => {
     const move = "return redis.pcall('move', KEYS[1], 1)"
-    const refusal = '-ERR Script attempted to access a non local key in a cluster node\r\n'
     for (const ask of asks) {
       const queue = [
         ['MOVE', 'a', '1'],

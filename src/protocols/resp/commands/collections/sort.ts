@@ -11,7 +11,7 @@ import { ByteWriter } from '../../../../lib/bytes.ts'
 import { CacheError, ERRORS } from '../../../../model/errors.ts'
 import { ValueKind } from '../../../../model/item.ts'
 import { EventCode } from '../../../../model/key-event.ts'
-import { slotOfClientKey } from '../../../../model/slot.ts'
+import { slotIn } from '../../../../model/slot.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { parseDouble } from '../arguments/double-argument.ts'
@@ -21,7 +21,8 @@ import type { AtomicCommand, CommandRow } from '../command.ts'
 import { prepareStrings, resultsOf, storeCollection } from './actions.ts'
 
 const OTHER_SLOT =
-  'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots.'
+  'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots. ' +
+  'The option unshardedDatabases allows them.'
 const NOT_A_NUMBER = "ERR One or more scores can't be converted into double"
 
 const SORTED_KINDS: readonly ValueKind[] = [ValueKind.List, ValueKind.Set, ValueKind.SortedSet]
@@ -125,9 +126,10 @@ function numberOf(text: string): number {
 function sorts(mayStore: boolean): AtomicCommand['run'] {
   return (args, execute, reply, cache) => {
     const { by, get, storeAt, isAlpha, isDescending, start, count } = optionsOf(args, mayStore)
-    const slot = slotOfClientKey(args.buffer, args.start(1), args.end(1))
-    const isOneSlot = storeAt === 0 || slotOfClientKey(args.buffer, args.start(storeAt), args.end(storeAt)) === slot
-    const mayRead = (key: Buffer): boolean => cache.cluster.alone || (isOneSlot && slotOfClientKey(key) === slot)
+    const slotOf = (key: Buffer): number => slotIn(cache.database, key)
+    const slot = slotOf(args.bytes(1))
+    const isOneSlot = storeAt === 0 || slotOf(args.bytes(storeAt)) === slot
+    const mayRead = (key: Buffer): boolean => cache.cluster.alone || (isOneSlot && slotOf(key) === slot)
     let bytes = 0
     const lookup = (pattern: string): Lookup => {
       const find = lookupOf(pattern, args, execute, mayRead)

@@ -71,27 +71,46 @@ export function readableBy(user: User | null): (entry: Pick<Entry, 'key' | 'keyS
   return ({ key, keyStart, keyEnd }) => user?.mayRead(key, keyStart, keyEnd) === true
 }
 
+/** Returns a function that adds an entry if it belongs to the list, and says whether to go on. */
+function gatherer(
+  keys: KeyList,
+  user: User | null,
+  { matches, maxKeys, maxBytes }: Omit<KeyWalkOptions, 'query'>,
+): (entry: Entry) => boolean {
+  const mayRead = readableBy(user)
+  return (entry) => {
+    if (!matches(entry) || !mayRead(entry)) return true
+    keys.more = keys.count >= maxKeys || keys.bytes >= maxBytes
+    if (!keys.more) keys.add(entry)
+    return !keys.more
+  }
+}
+
+/** Lists keys of `Cache.local` without interruption. The list is valid until the next write. */
+export function listLocalKeys(
+  { cache, session }: Pick<Call, 'cache' | 'session'>,
+  prefix: Buffer,
+  options: Omit<KeyWalkOptions, 'query'>,
+): KeyList {
+  const keys = new KeyList(false)
+  cache.local.visit(prefix, gatherer(keys, session.user, options))
+  return keys
+}
+
 /**
  * Calls `done` with the keys at the end of the listing, or when a limit is reached. `done` is not
  * called if the client disconnects.
  */
 export function listKeys(
   { cache, session }: Pick<Call, 'cache' | 'session'>,
-  { query, matches, maxKeys, maxBytes }: KeyWalkOptions,
+  options: KeyWalkOptions,
   done: Done<KeyList>,
 ): void {
   const { clock } = session
   const { sessions } = session.server
-  const mayRead = readableBy(session.user)
-  const scan = cache.scan(query)
-  const keys = new KeyList(query.values)
-
-  function gather(entry: Entry): boolean {
-    if (!matches(entry) || !mayRead(entry)) return true
-    keys.more = keys.count >= maxKeys || keys.bytes >= maxBytes
-    if (!keys.more) keys.add(entry)
-    return !keys.more
-  }
+  const scan = cache.scan(options.query)
+  const keys = new KeyList(options.query.values)
+  const gather = gatherer(keys, session.user, options)
 
   function end(error: CacheError | null): void {
     scan.close()

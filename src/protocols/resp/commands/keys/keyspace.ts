@@ -13,11 +13,13 @@ import { patternArgument } from '../arguments/name-argument.ts'
 import { type ScanOptions, scanOptions } from '../arguments/scan-options.ts'
 import { finishWithError, NO_KEY } from '../builders.ts'
 import type { Call, CommandRow, SessionCommand } from '../command.ts'
-import { listKeys, readableBy } from './key-listing.ts'
+import { listKeys, listLocalKeys, readableBy } from './key-listing.ts'
 import { typeName } from './type-name.ts'
 
 /** Limit for the reply of KEYS: half of the default output limit of a connection. */
 const MAX_KEYS_BYTES = 16 * 1024 * 1024
+
+const TOO_MANY_KEYS = 'ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page'
 
 /** Keys that RANDOMKEY draws before it searches for one that the user may read. */
 const MAX_DRAWS = 20
@@ -56,8 +58,7 @@ function runKeys(call: Call): void {
     },
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
-      if (keys.more)
-        later.reply.error('ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page')
+      if (keys.more) later.reply.error(TOO_MANY_KEYS)
       else keys.write(later.reply)
       later.finish()
     },
@@ -74,13 +75,52 @@ function keyScanOptions(args: Call['args'], { maxKeyBytes }: Limits): ScanOption
   return { ...options, type }
 }
 
+function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) => boolean {
+  return ({ key, keyStart, keyEnd, kind }) =>
+    (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
+}
+
+type LocalCall = Omit<Call, 'later'>
+
+/** Returns a function that writes all matching keys. */
+function localKeys(call: LocalCall, pattern: Buffer | null, type: string | null): () => void {
+  const prefix = literalPrefix(pattern ?? NO_BYTES)
+  const keys = listLocalKeys(call, prefix, {
+    matches: matcherOf(pattern, type),
+    maxKeys: Infinity,
+    maxBytes: MAX_KEYS_BYTES,
+  })
+  if (keys.more) throw new ReplyError(TOO_MANY_KEYS)
+  return () => keys.write(call.reply)
+}
+
+function runKeysLocally(call: LocalCall): void {
+  localKeys(call, patternArgument(call.args, 1, call.cache.limits), null)()
+}
+
+/** One page has all keys, whatever the cursor. Redis allows any number of keys, and repetitions. */
+function runScanLocally(call: LocalCall): void {
+  const { pattern, type } = keyScanOptions(call.args, call.cache.limits)
+  const writeKeys = localKeys(call, pattern, type)
+  call.reply.array(2)
+  call.reply.text('0')
+  writeKeys()
+}
+
+function runRandomKeyLocally(call: LocalCall): void {
+  const drawn = call.cache.local.randomKey()
+  const first = { matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES }
+  const key = drawn !== null && call.session.user?.mayRead(drawn) ? drawn : listLocalKeys(call, NO_BYTES, first).last
+  if (key === null) call.reply.nil()
+  else call.reply.bulk(key)
+}
+
 function runScan(call: Call): void {
   const { limits } = call.cache
   keyScanOptions(call.args, limits)
   const later = call.later()
   const { cursor, count, pattern, type } = keyScanOptions(later.args, limits)
-  const matches = ({ key, keyStart, keyEnd, kind }: Entry): boolean =>
-    (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
+  const matches = matcherOf(pattern, type)
   call.cache.scanSlots(cursor, count, (error, page) => {
     if (error !== null) return finishWithError(later, error)
     const { entries, cursor: next } = page
@@ -150,9 +190,7 @@ function findKey(call: Call, done: Done<Buffer | null>): void {
 const flush = (all: boolean): SessionCommand => ({
   kind: 'direct',
   run: (call) => {
-    const { args } = call
-    if (args.count > 2 || (args.count === 2 && !args.is(1, 'ASYNC') && !args.is(1, 'SYNC')))
-      throw new ReplyError(SYNTAX_ERROR)
+    checkFlush(call)
     const later = call.later()
     call.cache[all ? 'flushAll' : 'flush']((error, result) => {
       if (error !== null) return finishWithError(later, error)
@@ -164,6 +202,17 @@ const flush = (all: boolean): SessionCommand => ({
     })
   },
 })
+
+function checkFlush({ args }: LocalCall): void {
+  if (args.count > 2 || (args.count === 2 && !args.is(1, 'ASYNC') && !args.is(1, 'SYNC')))
+    throw new ReplyError(SYNTAX_ERROR)
+}
+
+function flushLocally(call: LocalCall): void {
+  checkFlush(call)
+  call.cache.local.flush()
+  call.reply.ok()
+}
 
 export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
   {
@@ -178,7 +227,7 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     complexity:
       'O(N) with the number of keys that begin, and of those that end, as the pattern does; others have their turn meanwhile.',
     syntax: 'pattern',
-    action: { kind: 'direct', run: runKeys },
+    action: { kind: 'direct', run: runKeys, runLocally: runKeysLocally },
   },
   {
     name: 'SCAN',
@@ -191,7 +240,7 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',
-    action: { kind: 'direct', run: runScan },
+    action: { kind: 'direct', run: runScan, runLocally: runScanLocally },
   },
   {
     name: 'RANDOMKEY',
@@ -203,7 +252,7 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: '',
-    action: { kind: 'direct', run: runRandomKey },
+    action: { kind: 'direct', run: runRandomKey, runLocally: runRandomKeyLocally },
   },
   {
     name: 'DBSIZE',
@@ -216,7 +265,7 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: '',
-    action: { kind: 'direct', run: runDbsize },
+    action: { kind: 'direct', run: runDbsize, runLocally: ({ cache, reply }) => reply.integer(cache.local.size) },
   },
   {
     name: 'FLUSHALL',
@@ -242,7 +291,7 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1); memory is given back in the course of time.',
     syntax: '[ASYNC | SYNC]',
-    action: flush(false),
+    action: { ...flush(false), runLocally: flushLocally },
   },
   {
     name: 'FLUSH',

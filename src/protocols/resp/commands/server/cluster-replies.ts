@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto'
 import type { ClusterMember, ClusterSnapshot, SlotRange } from '../../../../cache/cache.ts'
 import { isLive } from '../../../../model/member-state.ts'
-import { SLOT_COUNT } from '../../../../model/slot.ts'
+import { isSharded, SLOT_COUNT, UNSHARDED_SLOT } from '../../../../model/slot.ts'
 import { type Protocol, ReplyWriter } from '../../wire/reply-writer.ts'
 
 const SLAB_BYTES = 64 * 1024
@@ -71,10 +71,16 @@ export class RenderedReply {
     }
     const writer = new ReplyWriter({ take }, SLAB_BYTES)
     writer.protocol = protocol
-    this.#render(writer, snapshot)
+    this.#render(writer, isSharded(0) ? snapshot : asOneShard(snapshot))
     writer.flush()
     return Buffer.concat(chunks)
   }
+}
+
+/** Whichever slot a client computes for a key of database 0, it must get to the one primary. */
+function asOneShard(snapshot: ClusterSnapshot): ClusterSnapshot {
+  const range = snapshot.ranges.find(({ to }) => to >= UNSHARDED_SLOT) as SlotRange
+  return { ...snapshot, ranges: [{ ...range, from: 0, to: SLOT_COUNT - 1 }] }
 }
 
 export const SLOTS = new RenderedReply((reply, { members, ranges }) => {

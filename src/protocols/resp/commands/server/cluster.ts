@@ -2,7 +2,7 @@
  * CLUSTER and its kin: the map of the cluster for clients that go to the right member by
  * themselves, on every port of the RESP server.
  */
-import { SLOT_COUNT, slotOfClientKey } from '../../../../model/slot.ts'
+import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
 import { NOT_AN_INTEGER, ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
@@ -70,7 +70,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       reply.text(nodeId(cache.topology.self)),
     ),
     row('KEYSLOT', 3, PLAIN, 'Returns the slot of a key.', 'key', '3.0.0', ({ args, reply }) =>
-      reply.integer(slotOfClientKey(args.buffer, args.start(2), args.end(2))),
+      reply.integer(slotIn(0, args.buffer, args.start(2), args.end(2))),
     ),
     row(
       'COUNTKEYSINSLOT',
