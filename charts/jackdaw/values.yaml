@@ -39,10 +39,10 @@ logLevel: info
 
 # -- Other options of the server, such as `evictionPolicy: allkeys-lfu`. Allowed: evictionPolicy,
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
-# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, notifyKeyspaceEvents, partition, startWaitMs,
-# slowRequestMs, protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls. Protected mode is
-# off, because all clients of a pod come from other machines: without passwords, everybody who
-# reaches the Service can read and write.
+# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
+# partition, startWaitMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls.
+# Protected mode is off, because all clients of a pod come from other machines: without passwords,
+# everybody who reaches the Service can read and write.
 options: { protectedMode: "off" }
 
 # -- How pods find each other. `kubernetes` asks the Kubernetes API, which also reports deleted pods

@@ -1,8 +1,10 @@
-# For sessions and job queues, in place of Redis with Sentinel: nothing is evicted, an acknowledged
-# write survives the crash of a pod, and the entries survive a stop of all pods.
+# For sessions and job queues, in place of Redis with Sentinel: scripts can use any key, nothing is
+# evicted, an acknowledged write survives the crash of a pod, and the entries survive a stop of all
+# pods. All entries must fit into one pod.
 auth:
   enabled: true
 options:
+  unshardedDatabases: all
   evictionPolicy: noeviction
   ack: replica
 persistence:

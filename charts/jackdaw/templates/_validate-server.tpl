@@ -47,6 +47,7 @@ kubernetes-stateful-set: ""
 pod-uid: ""
 zone: zoneLabel
 replicas: copies
+unsharded-databases: options.unshardedDatabases
 partition: options.partition
 start-wait-ms: options.startWaitMs
 data-dir: persistence.enabled
