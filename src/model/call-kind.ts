@@ -92,6 +92,10 @@ export const CallKind = {
   LoadedScripts: 53,
   /** Executes the receiver's part of a command such as CLIENT LIST. */
   CommandPart: 54,
+  /** Begins or ends the time in which the subscribers of a stopping member connect again. */
+  HoldMessages: 55,
+  /** Returns the number of all subscriptions. */
+  Subscriptions: 56,
 
   // Transport.
 

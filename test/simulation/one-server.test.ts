@@ -3,6 +3,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { HOLD_MS } from '../../src/protocols/resp/session/subscriber-handover.ts'
 import { accessWith } from '../support/access.ts'
 import { rounds } from '../support/rounds.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
@@ -213,5 +214,26 @@ test('a member that was cut off during CONFIG SET gets the flags when it is back
   scene.run.kill('jackdaw-1')
   assert.is(await flagsAt(scene, 'jackdaw-2'), 'xE')
 })
+
+for (const returns of [true, false])
+  test(`PUBLISH and PUBSUB wait for a subscriber of a stopping member that ${returns ? 'returns' : 'stays away'}`, async () => {
+    const scene = start({ nodes: 3, seed: 1 })
+    const [subscriber, publisher, counter, moved] = [
+      await scene.connect('jackdaw-0'),
+      await scene.connect('jackdaw-1'),
+      await scene.connect('jackdaw-2'),
+      await scene.connect('jackdaw-2'),
+    ]
+    await subscriber('SUBSCRIBE news')
+    const { clock } = scene.run
+    const beganMs = clock.now()
+    scene.closeServer('jackdaw-0')
+    await scene.advance(20)
+    const replies = Promise.all([publisher('PUBLISH news hello'), counter('PUBSUB NUMSUB news')])
+    assert.is(await moved('SET other requests'), '+OK')
+    if (returns) await moved('SUBSCRIBE news')
+    assert.equal(await replies, returns ? [':1', '*2 $4 news :1'] : [':0', '*2 $4 news :0'])
+    assert.is(clock.now() - beganMs < HOLD_MS, returns)
+  })
 
 test.run()

@@ -9,6 +9,7 @@
  * notifications; the others are served as before, because the protocol has no way to ask a client
  * to leave. `close()` accepts no more connections and closes the existing ones between two
  * commands, a few at a time, so that the clients do not all reconnect at the same moment.
+ * Subscribers go first (`session/subscriber-handover.ts`).
  */
 
 import { once } from 'node:events'
@@ -54,6 +55,7 @@ import { KeyTracking } from './session/key-tracking.ts'
 import { KeyspaceEvents } from './session/keyspace-events.ts'
 import { MEMBER_CHANNEL, PubSub, SHARD_CHANNEL } from './session/pubsub.ts'
 import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
+import { SubscriberHandover } from './session/subscriber-handover.ts'
 import { SubscriptionReports } from './session/subscription-reports.ts'
 import { ReplyWriter } from './wire/reply-writer.ts'
 
@@ -130,6 +132,7 @@ export class RespServer {
   readonly #refused: RefusedConnections
   readonly #pubsub: PubSub
   readonly #subscriptions: SubscriptionReports
+  readonly #handover: SubscriberHandover
   readonly #tracking: KeyTracking
   readonly #keyspaceEvents: KeyspaceEvents
   readonly #trace: CommandTrace
@@ -171,8 +174,13 @@ export class RespServer {
     this.#lastId = options.clientIdBase ?? 0
     this.#refused = new RefusedConnections(options.clock, TOO_MANY_CLIENTS)
     this.#limits = { maxClients: options.maxClients, idleTimeoutMs: options.idleTimeoutMs }
-    this.#pause = new ClientPause(options.clock, () => {
+    const resume = (): void => {
       for (const connection of this.#connections.values()) connection.wake()
+    }
+    this.#pause = new ClientPause(options.clock, resume)
+    this.#handover = new SubscriberHandover(options.cache, options.clock, {
+      count: () => this.#subscriptionCount(),
+      resume,
     })
     this.#startedMs = options.clock.now()
     const table = new CommandTable(COMMANDS)
@@ -241,12 +249,18 @@ export class RespServer {
    * remaining ones after `graceMs`.
    */
   async close(graceMs: number): Promise<void> {
-    const { clock } = this.#options
+    const { cache, clock } = this.#options
     this.#closing = true
     this.#leases.close()
     this.#checkTimer?.cancel()
     this.#pause.end()
     const closed = Promise.all([stopListening(this.#server), stopListening(this.#clusterServer)])
+    const deadline = clock.after(graceMs, () => {
+      for (const connection of this.#connections.values()) connection.destroy()
+      this.#refused.destroy()
+    })
+    if (graceMs > 0 && !cache.cluster.alone && this.#subscriptionCount() > 0)
+      await new Promise<void>((resolve) => this.#handover.run(() => this.#closeSubscribers(), resolve))
     const stepMs = graceMs / 2 / CLOSE_STEPS
     const share = Math.ceil(this.#connections.size / CLOSE_STEPS)
     const timers = Array.from({ length: 2 * CLOSE_STEPS }, (_, step) =>
@@ -254,14 +268,8 @@ export class RespServer {
         this.#closeQuietConnections(step < CLOSE_STEPS ? share : Number.POSITIVE_INFINITY),
       ),
     )
-    timers.push(
-      clock.after(graceMs, () => {
-        for (const connection of this.#connections.values()) connection.destroy()
-        this.#refused.destroy()
-      }),
-    )
     await closed
-    for (const timer of timers) timer.cancel()
+    for (const timer of [deadline, ...timers]) timer.cancel()
     this.#unsubscribe()
   }
 
@@ -380,6 +388,7 @@ export class RespServer {
       get pause() {
         return server.#pause.current
       },
+      handover: this.#handover,
       get closesAtMs() {
         return server.#closesAtMs
       },
@@ -420,6 +429,18 @@ export class RespServer {
   }
 
   /** Closes up to `count` connections that have no command in progress. */
+  /** Connections that were ended have none. O(connections). */
+  #subscriptionCount(): number {
+    let count = 0
+    for (const { ended, session } of this.#connections.values()) if (!ended) count += session.subscriptions
+    return count
+  }
+
+  #closeSubscribers(): void {
+    for (const connection of this.#connections.values())
+      if (connection.quiet && connection.session.subscriptions > 0) connection.end()
+  }
+
   #closeQuietConnections(count: number): void {
     const nowMs = this.#options.clock.now()
     let left = count

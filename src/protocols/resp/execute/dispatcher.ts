@@ -362,6 +362,7 @@ export class Dispatcher {
       (!pause.writesOnly || this.#mayWrite(found))
     )
       return false
+    if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     session.commands++
     const silent = this.#repliesOff()
     let admitted = false
@@ -424,6 +425,11 @@ export class Dispatcher {
   #mayWrite(command: ResolvedCommand): boolean {
     if (command.name === 'exec') return this.#queue?.writes ?? false
     return command.writes || command.publishes
+  }
+
+  #needsSubscribers(command: ResolvedCommand): boolean {
+    if (command.name === 'exec') return this.#queue?.commands.some((queued) => queued.command.publishes) ?? false
+    return this.#queue === null && (command.publishes || command.name === 'pubsub')
   }
 
   #repliesOff(): boolean {

@@ -185,6 +185,8 @@ export interface RespServerState {
    */
   readonly cluster: boolean
   readonly pause: Pause | null
+  /** Whether Pub/Sub waits for the subscribers of a stopping member. */
+  readonly handover: { readonly isHolding: boolean }
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
   setPause(pause: Pause | null): void

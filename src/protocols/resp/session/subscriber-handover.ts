@@ -1,0 +1,99 @@
+/**
+ * Subscriber handover: keeps messages from being lost while the subscribers of a stopping member
+ * connect to another one.
+ *
+ * Pub/Sub stores nothing, so all members hold back PUBLISH and PUBSUB before these connections are
+ * closed. They continue when the other members have gained as many subscriptions as were ended, or
+ * after `HOLD_MS`. Messages of scripts and keyspace notifications are not held back.
+ */
+import type { Cache, Cluster, MemberCall } from '../../../cache/cache.ts'
+import type { Clock, Timer } from '../../../lib/clock.ts'
+import { bool, nothing, struct, text, u32 } from '../../../lib/layout.ts'
+import { CallKind } from '../../../model/call-kind.ts'
+
+/** Common clients connect again within 300 ms. Higher: publishers wait longer for one that does not. */
+export const HOLD_MS = 500
+const POLL_MS = 10
+
+const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, void> = {
+  kind: CallKind.HoldMessages,
+  request: struct({ member: text, holds: bool }),
+  response: nothing,
+}
+const COUNT: MemberCall<void, number> = { kind: CallKind.Subscriptions, request: nothing, response: u32 }
+
+/** The clients of this member. */
+export interface Subscribers {
+  /** The number of their subscriptions of all kinds. */
+  count(): number
+  /** Lets the commands run that were held back. */
+  resume(): void
+}
+
+export class SubscriberHandover {
+  readonly #cluster: Cluster
+  readonly #self: string
+  readonly #clock: Clock
+  readonly #subscribers: Subscribers
+  /** By stopping member. */
+  readonly #holds = new Map<string, Timer>()
+
+  constructor({ cluster, topology }: Pick<Cache, 'cluster' | 'topology'>, clock: Clock, subscribers: Subscribers) {
+    this.#cluster = cluster
+    this.#self = topology.self
+    this.#clock = clock
+    this.#subscribers = subscribers
+    cluster.answer(HOLD, ({ member, holds }, respond) => respond(this.#hold(member, holds)))
+    cluster.answer(COUNT, (_, respond) => respond(subscribers.count()))
+  }
+
+  get isHolding(): boolean {
+    return this.#holds.size > 0
+  }
+
+  /**
+   * Calls `disconnect`, which ends the subscriptions of this member, and later `done`. Calls each
+   * once, within `HOLD_MS`.
+   */
+  run(disconnect: () => void, done: () => void): void {
+    const cluster = this.#cluster
+    let phase: 'holding' | 'waiting' | 'done' = 'holding'
+    const tell = (holds: boolean, told: () => void): void => {
+      this.#hold(this.#self, holds)
+      cluster.ask(cluster.others, HOLD, { member: this.#self, holds }, told)
+    }
+    const finish = (): void => {
+      if (phase === 'holding') disconnect()
+      phase = 'done'
+      deadline.cancel()
+      tell(false, () => {})
+      done()
+    }
+    const count = (counted: (elsewhere: number) => void): void =>
+      cluster.ask(cluster.others, COUNT, undefined, (_error, counts) => {
+        if (phase !== 'done') counted((counts ?? []).reduce((sum, more) => sum + more, 0))
+      })
+    const awaitCount = (wanted: number): void =>
+      count((elsewhere) => (elsewhere >= wanted ? finish() : this.#clock.after(POLL_MS, () => awaitCount(wanted))))
+    const deadline = this.#clock.after(HOLD_MS, finish)
+    // Messages that were on their way arrive during the count.
+    tell(true, () =>
+      count((elsewhere) => {
+        const total = elsewhere + this.#subscribers.count()
+        phase = 'waiting'
+        disconnect()
+        awaitCount(total - this.#subscribers.count())
+      }),
+    )
+  }
+
+  #hold(member: string, holds: boolean): void {
+    this.#holds.get(member)?.cancel()
+    if (holds)
+      this.#holds.set(
+        member,
+        this.#clock.after(HOLD_MS, () => this.#hold(member, false)),
+      )
+    else if (this.#holds.delete(member)) this.#subscribers.resume()
+  }
+}
