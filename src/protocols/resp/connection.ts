@@ -175,6 +175,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return (isIdle || this.#dispatcher.waitsForKeys) && this.outputBytes === 0
   }
 
+  /** See `Dispatcher.mayHaveTaken`. */
+  mayHaveTaken(sinceMs: number): boolean {
+    return this.#dispatcher.mayHaveTaken(sinceMs)
+  }
+
   unblock(how: WaitEnd): boolean {
     return this.#dispatcher.unblock(how)
   }

@@ -107,6 +107,8 @@ const KEEP_ALIVE_DELAY_MS = 60_000
 const REQUEST_OVERHEAD_BYTES = 4096
 /** Connections are closed in this many steps, during the first half of the grace period. */
 const CLOSE_STEPS = 10
+/** A worker records a job that it has popped within this time, or loses it if that fails. */
+const AFTER_POP_MS = 1000
 /** Initial size of the buffer for replies that are discarded. */
 const NOWHERE_BYTES = 64 * 1024
 /** A longer message of `redis.log` is cut. */
@@ -264,9 +266,7 @@ export class RespServer {
     const stepMs = graceMs / 2 / CLOSE_STEPS
     const share = Math.ceil(this.#connections.size / CLOSE_STEPS)
     const timers = Array.from({ length: 2 * CLOSE_STEPS }, (_, step) =>
-      clock.after(step * stepMs, () =>
-        this.#closeQuietConnections(step < CLOSE_STEPS ? share : Number.POSITIVE_INFINITY),
-      ),
+      clock.after(step * stepMs, () => this.#closeQuietConnections(step < CLOSE_STEPS ? share : null)),
     )
     await closed
     for (const timer of [deadline, ...timers]) timer.cancel()
@@ -441,12 +441,14 @@ export class RespServer {
       if (connection.quiet && connection.session.subscriptions > 0) connection.end()
   }
 
-  #closeQuietConnections(count: number): void {
+  /** Closes at most `count`, and spares workers that have just got a job. `null`: closes all. */
+  #closeQuietConnections(count: number | null): void {
     const nowMs = this.#options.clock.now()
-    let left = count
+    let left = count ?? Number.POSITIVE_INFINITY
     for (const connection of this.#connections.values()) {
       connection.stopLingering(nowMs)
       if (left === 0 || connection.ended || !connection.quiet) continue
+      if (count !== null && connection.mayHaveTaken(nowMs - AFTER_POP_MS)) continue
       connection.end()
       left--
     }

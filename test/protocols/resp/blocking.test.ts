@@ -178,6 +178,20 @@ test('a server that stops closes the connection of a waiting client without a re
   }
 })
 
+test('a server that stops lets a worker record the job that it has just popped', async () => {
+  const clock = new SteppedClock()
+  const server = await start({ clock })
+  const worker = await server.client()
+  await worker.ask('RPUSH a job\nBLPOP a 0', ':1\r\n*2\r\n$1\r\na\r\n$3\r\njob\r\n')
+  const closed = server.resp.close(10_000)
+  clock.advance(500)
+  await worker.ask('RPUSH busy job', ':1\r\n')
+  clock.advance(1000)
+  assert.is(await worker.closed(), '')
+  clock.advance(9000)
+  await closed
+})
+
 test('the time limit is checked', async () => {
   const client = await (await start()).client()
   await client.ask('BLPOP a x', '-ERR timeout is not a float or out of range\r\n')

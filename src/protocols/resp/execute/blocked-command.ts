@@ -37,6 +37,8 @@ export class BlockedCommand {
   readonly #timer: Timer | null
   readonly #done: AtomicDone
   #ended = false
+  /** The command is being executed, and may take an item. */
+  isAttempting = false
 
   /** `timeoutMs`: 0 for no limit. `done` is called once, never during this call. */
   constructor(call: AtomicCall, timeoutMs: number, { atomic, waiters }: BlockedCommandContext, done: AtomicDone) {
@@ -96,7 +98,16 @@ export class BlockedCommand {
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
     this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
-    this.#stop = waiters.wait({ database: session.database, keys: waitsForType ? keys : keys.slice(0, 1), attempt })
+    this.#stop = waiters.wait({
+      database: session.database,
+      keys: waitsForType ? keys : keys.slice(0, 1),
+      attempt: () => {
+        this.isAttempting = true
+        return attempt().finally(() => {
+          this.isAttempting = false
+        })
+      },
+    })
   }
 
   /** Ends the command. An attempt in progress still gets its reply, as it may take an item. */

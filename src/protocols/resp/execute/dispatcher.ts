@@ -106,6 +106,7 @@ export class Dispatcher {
   #limitedUser: User | null = null
   /** A command that waits for a change of its keys. */
   #blocked: BlockedCommand | null = null
+  #unblockedMs = Number.NEGATIVE_INFINITY
   /** `null` outside MULTI. */
   #queue: MultiQueue | null = null
   #lastWasCheap = false
@@ -146,6 +147,11 @@ export class Dispatcher {
   /** The client waits for a change of keys. */
   get waitsForKeys(): boolean {
     return this.#blocked !== null
+  }
+
+  /** Whether a blocking command may be taking an item, or may have taken one since `sinceMs`. */
+  mayHaveTaken(sinceMs: number): boolean {
+    return this.#blocked?.isAttempting ?? this.#unblockedMs >= sinceMs
   }
 
   /** Ends this wait. Returns false if there is none. */
@@ -562,6 +568,7 @@ export class Dispatcher {
     const { protocol, database } = session
     const call: AtomicCall = { session, protocol, commands: [{ command, args, database }], watches: [] }
     const done: AtomicDone = (error, replies) => {
+      if (this.#blocked !== null) this.#unblockedMs = session.clock.now()
       this.#blocked = null
       if (error !== null) reply.error(errorText(error, Op.Get))
       // `replies` is null only for a call with watched keys.
