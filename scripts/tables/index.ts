@@ -105,7 +105,7 @@ function metrics(): string {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerMissMetrics(described, nothing)
   registerPersistenceMetrics(described, null)
-  registerProtocolMetrics(described, nothing, nothing)
+  registerProtocolMetrics(described, nothing, nothing, nothing)
   const rows = described
     .list()
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))

@@ -13,9 +13,11 @@ const RETRIES = 10
 const RETRY_MS = 500
 
 export function addTopCommand(shell: Shell): void {
-  clientCommand(shell, 'top', 'print hot and large keys, memory by prefix, clients and slow commands').action(
-    withClient(shell, top),
-  )
+  clientCommand(
+    shell,
+    'top',
+    'print hot and large keys, memory by prefix, clients, and slow and refused commands',
+  ).action(withClient(shell, top))
 }
 
 async function top({ client, terminal, json }: Session<unknown>): Promise<ExitCode> {
@@ -42,6 +44,20 @@ function tablesOf(report: TopReport): string[] {
     ...[hits, misses, writes].map(rate),
     percent(total / report.operations),
   ]
+  const refused = (title: string, isRoutine: boolean): string =>
+    section(
+      [title, 'PROTOCOL', 'CODE', 'COUNT', 'LAST UTC', 'LAST CLIENT', 'REASON'],
+      report.refused.filter((row) => row.isRoutine === isRoutine),
+      ({ command, inScript, protocol, code, count, lastMs, clients: [client], reason }) => [
+        `${(protocol === 'resp' ? command.toUpperCase() : command) || '-'}${inScript ? ' in a script' : ''}`,
+        protocol,
+        code,
+        whole(count),
+        clock(lastMs),
+        client === undefined ? '-' : `${client.host} ${client.name}`.trim(),
+        reason,
+      ],
+    )
   return [
     section(['HOT KEY', 'HITS', 'MISSES', 'WRITES', 'SHARE', 'MEMBER'], report.hotKeys, (row) => [
       key(row),
@@ -85,6 +101,8 @@ function tablesOf(report: TopReport): string[] {
         ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
       ],
     ),
+    refused('REFUSED COMMAND', false),
+    refused('ROUTINE ERROR', true),
   ].filter((text) => text !== '')
 }
 

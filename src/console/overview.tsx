@@ -50,6 +50,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
           <Slots groups={slots} members={members} numbers={numbers} uncopied={overview.uncopied} />
         </div>
         <div class="stack">
+          {overview.refused > 0 && <RefusedNote count={overview.refused} />}
           {isEmpty && <FirstKey respPort={overview.respPort} />}
           {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
           {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
@@ -79,6 +80,17 @@ function VerdictPanel({ level, title, text, checks, update }: Overview['verdict'
         <span class="dim">{update.reason}</span>
       </div>
     </section>
+  )
+}
+
+function RefusedNote({ count }: { readonly count: number }): JSX.Element {
+  return (
+    <Panel title="Refused commands" class="early">
+      <p class="pad">
+        <Icon name="warn" /> Clients received <b>{countOf(count, 'error')}</b>, the latest within the last hour.{' '}
+        <a href="#top">See which and why</a>
+      </p>
+    </Panel>
   )
 }
 

@@ -8,6 +8,7 @@ import { getJson } from './api.ts'
 import { REASON_NAMES } from './explain.tsx'
 import { Icon, MemberName, type MemberNumbers, Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { usePolling } from './polling.ts'
+import { Refused } from './refused.tsx'
 import { type Column, shareColumn, Table } from './table.tsx'
 
 const INTERVAL_MS = 2000
@@ -47,6 +48,7 @@ export function TopView({ numbers }: Pick<Props, 'numbers'>): JSX.Element {
         error === null && <p class="dim">Loading.</p>
       ) : (
         <div class="two">
+          <Refused rows={report.refused} />
           <Hottest report={report} numbers={numbers} />
           <Memory report={report} numbers={numbers} />
           <Slowest report={report} numbers={numbers} />

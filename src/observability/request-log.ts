@@ -1,7 +1,7 @@
 /**
  * Request log: receives the finished requests of all protocols, and passes the slow ones to the
  * slow log and to the log. Protocol servers compare the duration with `thresholdMs` first, so that
- * they describe only the requests that are wanted.
+ * they describe only the requests that are wanted. They report errors to `refusals`.
  *
  * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is a sample.
  * For a sample, the threshold drops to 0 until the next request is added.
@@ -12,6 +12,7 @@
 import type { Clock } from '../lib/clock.ts'
 import { type Logger, SILENT } from '../lib/logger.ts'
 import type { Timing } from '../model/timing.ts'
+import { RefusalLog } from './refusal-log.ts'
 import { MAX_LOGGED_BYTES, SlowLog, type SlowRequest } from './slow-log.ts'
 
 /** Valid during the call of `RequestLog.add`. */
@@ -42,6 +43,7 @@ const OFF = Number.POSITIVE_INFINITY
 
 export class RequestLog {
   readonly slowLog = new SlowLog()
+  readonly refusals: RefusalLog
   /** Faster requests need not be added, unless they have a `traceparent` and `isTracing`. */
   thresholdMs = 0
   readonly #clock: Clock
@@ -55,6 +57,7 @@ export class RequestLog {
 
   /** Requests that take at least `slowRequestMs` get a log line. 0: none. */
   constructor(clock: Clock, logger: Logger = SILENT, slowRequestMs: number = 0) {
+    this.refusals = new RefusalLog(clock)
     this.#clock = clock
     this.#logger = logger
     this.#lineThresholdMs = slowRequestMs || OFF

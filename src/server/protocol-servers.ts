@@ -88,6 +88,7 @@ export class ProtocolServers {
       metrics,
       () => this.stats(),
       () => this.#outputBytes(),
+      () => requests.refusals.totals,
     )
     const clientMemory = new ClientMemory(
       { connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes },

@@ -179,6 +179,7 @@ export class Server {
       clusterInfo: node.clusterInfo,
       store: node.store,
       slowLog: requests.slowLog,
+      refusals: requests.refusals,
       samplers: node.samplers,
       isPrimary: (slot) => node.isPrimary(slot),
       removalOf: (key) => node.clusterInfo.removalOf(key),
@@ -195,6 +196,7 @@ export class Server {
       replicas: options.replicas,
       maxStaleMs: options.maxStaleMs,
       bounds: LATENCY_BOUNDS,
+      refusals: requests.refusals,
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {
         const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication

@@ -29,7 +29,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerMissMetrics(described, nothing)
   registerPersistenceMetrics(described, null)
-  registerProtocolMetrics(described, nothing, nothing)
+  registerProtocolMetrics(described, nothing, nothing, nothing)
   const found = new Map<string, Sampled>()
   for (const { name, kind, labels } of described.list()) {
     if (kind !== 'histogram') found.set(name, { kind, labels })

@@ -7,6 +7,7 @@ import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
+import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
 import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
@@ -42,6 +43,7 @@ export interface MonitorParts {
   readonly bounds: readonly number[]
   readonly counters: () => Counters
   readonly slots: () => SlotCounters
+  readonly refusals: Pick<RefusalLog, 'unexpected'>
 }
 
 export class Monitor {
@@ -118,6 +120,7 @@ export class Monitor {
       samples: this.#history.after(afterStep),
       events: this.#events.records,
       copies: this.#copies.running(this.#parts.clock.now()),
+      refused: this.#parts.refusals.unexpected,
     }
   }
 

@@ -16,6 +16,7 @@ export interface MemberFigures {
   readonly samples: readonly Sample[]
   readonly events: readonly EventRecord[]
   readonly copies: readonly RunningCopy[]
+  readonly refused: number
 }
 
 /** `unknown`: the member did not respond within a second. */
@@ -86,6 +87,8 @@ export interface Overview {
   /** `null` without requests. */
   readonly forwarding: Forwarding | null
   readonly events: readonly ShownEvent[]
+  /** The errors that Top lists, without routine ones. */
+  readonly refused: number
   readonly stepMs: number
   /** The names of the figures in `samples`, after the step. */
   readonly figures: readonly string[]

@@ -53,6 +53,10 @@ export function overviewOf(input: OverviewInput): Overview {
     copies,
     forwarding: forwardingOf({ samples, nowMs, members: members.length, replicas, maxStaleMs }),
     events: describeEvents(records),
+    refused: members.reduce(
+      (sum, { name, state }) => sum + (state === 'down' ? 0 : (figures.get(name)?.refused ?? 0)),
+      0,
+    ),
     stepMs: STEP_MS,
     figures: FIGURES,
     samples: Object.fromEntries(

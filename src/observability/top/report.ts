@@ -1,10 +1,11 @@
 /** Merges the figures of the members into the report of Top. */
 import { MISS_REASONS } from '../../model/removal-reason.ts'
+import { sumRefusals } from '../refusal-log.ts'
 import { prefixesOf, shownName } from './key-names.ts'
-import { SHOWN_ROWS } from './options.ts'
+import { SENT_ROWS, SHOWN_ROWS } from './options.ts'
 import type { SurveyFigures } from './survey.ts'
 import { type Figures, type Row, sumRows } from './tally.ts'
-import type { Prefix, Rates, SlowCommand, TopReport } from './top-report.ts'
+import type { Prefix, Rates, RefusedCommand, SlowCommand, TopReport } from './top-report.ts'
 import { biggestClients, type TrafficFigures } from './traffic.ts'
 
 export interface MemberTop {
@@ -12,6 +13,7 @@ export interface MemberTop {
   readonly traffic: TrafficFigures
   readonly survey: SurveyFigures
   readonly slowest: readonly SlowCommand[]
+  readonly refused: readonly RefusedCommand[]
 }
 
 /** A prefix of two segments is shown from this share of the whole on. Most others contain an ID. */
@@ -29,6 +31,7 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
   const prefixes = rows(({ traffic }) => traffic.prefixes)
   const memory = rows(({ survey }) => survey.prefixes)
   const clients = rows(({ traffic }) => traffic.clients)
+  const refused = sumRefusals(members.flatMap((member) => member.refused))
   return {
     missing,
     operations: rounded(operations),
@@ -57,6 +60,11 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
       .sort((a, b) => b.bytes - a.bytes)
       .slice(0, SHOWN_ROWS),
     slowest: slowestOf(members.flatMap(({ slowest }) => slowest)),
+    // A rare error can matter most, so more rows are shown than in the other lists.
+    refused: [
+      ...refused.filter(({ isRoutine }) => !isRoutine).slice(0, SENT_ROWS),
+      ...refused.filter(({ isRoutine }) => isRoutine).slice(0, SHOWN_ROWS),
+    ],
     clients: biggestClients(clients, SHOWN_ROWS).map(([group, { total, connections, bufferedBytes }]) => {
       const [protocol, host, name] = JSON.parse(group) as [string, string, string]
       return { protocol, host, name, connections, requests: rounded(total), bufferedBytes }

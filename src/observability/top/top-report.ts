@@ -81,6 +81,29 @@ export interface SlowCommand {
   readonly replicateMs: number
 }
 
+export type RefusedClient = Pick<ClientGroup, 'host' | 'name'>
+
+/** Errors with the same protocol, command, code and reason. */
+export interface RefusedCommand {
+  readonly protocol: string
+  /** `xadd`, `config|set` or `PUT /v1/{key}`. Empty if the request named no command. */
+  readonly command: string
+  /** A script has called the command. */
+  readonly inScript: boolean
+  /** The first word of a RESP error, or the code of the other protocols. */
+  readonly code: string
+  /** The text of the latest error, without values. */
+  readonly reason: string
+  /** Clients expect this error, as they do a redirect or the answer to a probe. */
+  readonly isRoutine: boolean
+  /** Errors from `firstMs` to `lastMs`, which are in ms since 1970. */
+  readonly count: number
+  readonly firstMs: number
+  readonly lastMs: number
+  /** The latest five. A script that runs on another member than its client's adds none. */
+  readonly clients: readonly RefusedClient[]
+}
+
 export interface TopReport {
   /** Live members that did not respond. Their figures are not included. */
   readonly missing: readonly string[]
@@ -100,6 +123,8 @@ export interface TopReport {
   readonly clients: readonly ClientGroup[]
   /** The slowest commands of the last 15 minutes that are still in the slow logs. */
   readonly slowest: readonly SlowCommand[]
+  /** Errors that occurred again or for the first time in the last hour. Routine ones come last. */
+  readonly refused: readonly RefusedCommand[]
 }
 
 /** Asks all members. Takes up to 2 s. */

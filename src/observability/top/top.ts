@@ -8,6 +8,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
+import type { RefusalLog } from '../refusal-log.ts'
 import type { SlowLog } from '../slow-log.ts'
 import { type MemberTop, reportOf, slowestOf } from './report.ts'
 import { Survey, type SurveyParts } from './survey.ts'
@@ -20,6 +21,7 @@ const SLOW_AGE_MS = 15 * 60_000
 export interface TopParts extends TrafficParts, SurveyParts {
   readonly self: string
   readonly slowLog: SlowLog
+  readonly refusals: RefusalLog
   readonly calls: Pick<CacheCalls, 'call' | 'handle'>
   readonly clusterInfo: Pick<ClusterInfo, 'members'>
 }
@@ -80,6 +82,7 @@ export class Top {
       traffic: this.#traffic.figures(),
       survey: this.#survey.figures(),
       slowest: this.#slowCommands(),
+      refused: this.#parts.refusals.rows(),
     }
   }
 

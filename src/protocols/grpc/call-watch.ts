@@ -15,17 +15,19 @@ import {
 } from '@grpc/grpc-js'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
+import type { RefusalLog } from '../../observability/refusal-log.ts'
 import type { AuthorizedCall, CallLogins } from './call-logins.ts'
 import { CallMemory } from './call-memory.ts'
 import type { Connections } from './connection.ts'
 import { type GrpcCounters, methodOf } from './grpc-stats.ts'
-import { statusOf } from './status.ts'
+import { CODE_KEY, statusOf } from './status.ts'
 
 export interface WatchContext {
   readonly counters: GrpcCounters
   readonly clock: Clock
   readonly connections: Connections
   readonly logins: CallLogins
+  readonly refusals: RefusalLog
   /** For calls with a single request message. Streams of requests have no limit. */
   readonly requestTimeoutMs: number
 }
@@ -137,7 +139,21 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
   override sendStatus(sent: Status): void {
     if (this.#ended) return
     this.#end(sent.code)
+    if (sent.code !== status.OK) this.#reportRefusal(sent)
     super.sendStatus(sent)
+  }
+
+  #reportRefusal({ metadata, details }: Status): void {
+    const [code] = metadata?.get(CODE_KEY) ?? []
+    if (code === undefined || code === 'key_not_found') return
+    this.#context.refusals.add({
+      protocol: 'grpc',
+      command: methodOf(this.#path),
+      code: String(code),
+      reason: details,
+      isRoutine: code === 'precondition_failed',
+      clientAddress: this.getPeer(),
+    })
   }
 
   #expectRequest(): void {

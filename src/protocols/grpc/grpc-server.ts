@@ -107,7 +107,14 @@ export class GrpcServer {
     options.access.onChange(() => logins.renewUsers())
     this.#server = new Server({
       interceptors: [
-        watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs }),
+        watchCalls({
+          counters: this.#counters,
+          clock,
+          connections: this.#connections,
+          logins,
+          refusals: requests.refusals,
+          requestTimeoutMs,
+        }),
       ],
       'grpc.max_receive_message_length': maxMessageBytes,
       'grpc.max_concurrent_streams': MAX_CONCURRENT_CALLS,

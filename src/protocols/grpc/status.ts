@@ -5,7 +5,7 @@
 import { Metadata, type StatusObject } from '@grpc/grpc-js'
 import { CacheError, publicCode } from '../../model/errors.ts'
 
-const CODE_KEY = 'jackdaw-code'
+export const CODE_KEY = 'jackdaw-code'
 
 /** Any other error, and `null`, is an internal error. Clients receive no details of it. */
 export function statusOf(error: unknown): StatusObject {

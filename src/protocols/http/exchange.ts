@@ -10,7 +10,7 @@ import { type Op, Operation, type Requester } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
-import { CacheError, type Done } from '../../model/errors.ts'
+import { CacheError, type Done, publicCode } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ClientLogin, type ClientLoginParts, type Grant, type LoginDone } from '../connections/client-login.ts'
@@ -247,7 +247,27 @@ export class Exchange implements Requester {
     if (error.code === 'INTERNAL')
       this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
     if (error.code === 'UNAUTHENTICATED') this.header('www-authenticate', CHALLENGE)
+    if (error.code !== 'KEY_NOT_FOUND') this.reportRefusal(error)
     this.send(error.row.http, JSON_TYPE, errorBody(error))
+  }
+
+  /** `fail` does this itself. */
+  reportRefusal({ code, message }: CacheError): void {
+    const route = this.#route
+    const { name } = this.#connection
+    // A browser asks for icons, and sends its password only after an error.
+    const isBrowsing = (code === 'UNAUTHENTICATED' || code === 'ROUTE_NOT_FOUND') && name.startsWith('Mozilla/')
+    this.context.requests.refusals.add({
+      protocol: 'http',
+      command: route === null ? '' : `${route.method} ${route.path}`,
+      isUnknown: route === null,
+      code: publicCode(code),
+      // Messages have text of the client in double quotes.
+      reason: message.replace(/".*"/s, '"…"'),
+      isRoutine: isBrowsing || code === 'PRECONDITION_FAILED',
+      clientAddress: this.#login.address,
+      clientName: name,
+    })
   }
 
   #count(status: number): void {

@@ -26,7 +26,7 @@ import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffe
 import type { ChannelKind, Receiver } from './session/pubsub.ts'
 import { type RespServerState, Session, type SessionControl } from './session/session.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
-import type { ReplySink, ReplyWriter } from './wire/reply-writer.ts'
+import type { ErrorCounter, ReplySink, ReplyWriter } from './wire/reply-writer.ts'
 
 /** Counters of all connections of the server. */
 export interface RespCounters {
@@ -143,6 +143,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // 'close' follows every error.
     socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
+  }
+
+  get errors(): ErrorCounter {
+    return this.session
   }
 
   get inTransaction(): boolean {
@@ -583,6 +587,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #closeIfDone(): void {
     if (!this.#dispatcher.idle || this.ended) return
     if (this.#state === 'ending') {
+      this.session.answering = null
       this.reply().error(this.#finalError)
       this.end()
     } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#yielded) {

@@ -11,7 +11,7 @@
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { NOWHERE } from './execute/buffered-reply.ts'
-import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from './wire/reply-writer.ts'
+import { type Protocol, type ReplySink, ReplyWriter } from './wire/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
 /** More buffers exist only while more connections are writing. */
@@ -23,7 +23,6 @@ export interface BufferUser {
 }
 
 export class ReplyBufferPool {
-  readonly #errors: ErrorCounter | null
   readonly #idle: ReplyWriter[] = []
   #slabs = 0
   /** Those from `#sent` to `#queued` have replies to send. The array keeps its memory. */
@@ -32,15 +31,14 @@ export class ReplyBufferPool {
   #queued = 0
   readonly #sendSoon: () => void
 
-  constructor(clock: Clock, errors: ErrorCounter | null = null) {
-    this.#errors = errors
+  constructor(clock: Clock) {
     this.#sendSoon = coalesced(clock, 'soon', () => this.#sendAll())
   }
 
   borrow(sink: ReplySink, protocol: Protocol): ReplyWriter {
     if (this.#idle.length === 0 && this.#slabs >= MAX_SLABS) this.#sendAll()
     if (this.#idle.length === 0) this.#slabs++
-    const writer = this.#idle.pop() ?? new ReplyWriter(sink, SLAB_BYTES, this.#errors)
+    const writer = this.#idle.pop() ?? new ReplyWriter(sink, SLAB_BYTES)
     writer.attach(sink, protocol)
     return writer
   }

@@ -190,7 +190,7 @@ export class RespServer {
     this.#subscriptions = new SubscriptionReports(options.cache.cluster, this.#pubsub, options.clock)
     this.#tracking = new KeyTracking(options.cache.cluster, options.clock)
     this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
-    this.#requestPool = new InFlightRequestPool(this.#errorStats, options.clock)
+    this.#requestPool = new InFlightRequestPool(options.clock)
     this.#trace = new CommandTrace(options.clock, options.requests)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
@@ -340,13 +340,12 @@ export class RespServer {
       maxReplyBytes: clientMemory.limits.connectionBytes,
       commandStats: this.#commandStats,
       requestPool: this.#requestPool,
-      errorStats: this.#errorStats,
       nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),
       maxTransactionBytes: maxRequestBytes,
       redirects: cluster ? this.#redirects : null,
       server: this.#buildState(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
-      writers: new ReplyBufferPool(this.#options.clock, this.#errorStats),
+      writers: new ReplyBufferPool(this.#options.clock),
       batch: new CommandBatch(table, cache.limits),
       keyBatch: new KeyBatch(),
       counters: this.#counters,
@@ -377,6 +376,7 @@ export class RespServer {
       keyspaceEvents: this.#keyspaceEvents,
       leases: this.#leases,
       trace: this.#trace,
+      errorStats: this.#errorStats,
       scripts: this.#scriptRunner,
       sessions: this.#sessions,
       settings: configParameters(

@@ -16,7 +16,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
 import { ValueKind } from '../../model/entry.ts'
-import type { CacheError, Done } from '../../model/errors.ts'
+import { type CacheError, type Done, type ErrorCode, publicCode } from '../../model/errors.ts'
 import { clientKey } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
@@ -205,7 +205,8 @@ export class TextSession implements MemoryClient, Requester {
 
   #endLine(): void {
     this.#context.counters.timeoutsTotal++
-    this.#error('The line did not end in time')
+    this.#command.name = 'other'
+    this.#error('The line did not end in time', 'REQUEST_TIMEOUT')
     this.end()
   }
 
@@ -257,7 +258,7 @@ export class TextSession implements MemoryClient, Requester {
       this.#socket.resetAndDestroy()
       return
     }
-    this.#error(reason.charAt(0).toUpperCase() + reason.slice(1))
+    this.#error(reason.charAt(0).toUpperCase() + reason.slice(1), 'TOO_MUCH_INPUT')
     this.end()
   }
 
@@ -404,13 +405,13 @@ export class TextSession implements MemoryClient, Requester {
 
   #writeOutcome(outcome: Outcome): void {
     if (this.#command.name === 'get') this.#writeValue(outcome)
-    else if (this.#command.name === 'delete' && !outcome.existed) this.#error(NOT_FOUND)
+    else if (this.#command.name === 'delete' && !outcome.existed) this.#error(NOT_FOUND, 'KEY_NOT_FOUND')
     else this.#out.raw(OK)
   }
 
   #writeValue({ entry }: Outcome): void {
     if (entry === null) {
-      this.#error(NOT_FOUND)
+      this.#error(NOT_FOUND, 'KEY_NOT_FOUND')
       return
     }
     const append = entry.kind === ValueKind.Json ? appendJson : appendEscaped
@@ -426,6 +427,7 @@ export class TextSession implements MemoryClient, Requester {
       else
         this.#error(
           `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,
+          'NOT_CONFIRMED',
         )
       this.#responded()
     })
@@ -488,12 +490,25 @@ export class TextSession implements MemoryClient, Requester {
     this.#responded()
   }
 
-  #fail({ message }: CacheError): void {
-    this.#error(message.charAt(0).toUpperCase() + message.slice(1))
+  #fail({ message, code }: CacheError): void {
+    this.#error(message.charAt(0).toUpperCase() + message.slice(1), code)
   }
 
-  #error(sentence: string): void {
-    this.#context.counters.errorsTotal++
+  #error(sentence: string, code: ErrorCode = 'REQUEST_INVALID'): void {
+    const { counters, requests } = this.#context
+    counters.errorsTotal++
+    if (code !== 'KEY_NOT_FOUND') {
+      const { name } = this.#command
+      requests.refusals.add({
+        protocol: 'text',
+        command: name === 'other' ? '' : name,
+        isUnknown: name === 'other',
+        code: publicCode(code),
+        reason: sentence,
+        isRoutine: false,
+        clientAddress: this.#login.address,
+      })
+    }
     this.#out.raw(Buffer.from(`ERROR: ${sentence}\n`))
   }
 

@@ -71,6 +71,7 @@ export function registerProtocolMetrics(
   metrics: Metrics,
   read: () => ProtocolStats,
   readOutput: () => OutputBytes,
+  readRefusals: () => readonly Sample[],
 ): Observers {
   const counter = (name: string, help: string, read: () => number | Sample[], labels: string[] = []): void =>
     metrics.counter(`jackdaw_${name}`, help, read, labels)
@@ -91,6 +92,13 @@ export function registerProtocolMetrics(
       })
     },
     ['protocol'],
+  )
+
+  metrics.counter(
+    'jackdaw_refused_commands_total',
+    'Errors that clients and scripts received, except misses. Commands that the server does not know count as `unknown`.',
+    readRefusals,
+    ['protocol', 'command', 'code'],
   )
 
   counter('logins_total', 'Logins of clients, successful (`ok`) and failed.', () => logins(read()), [

@@ -29,6 +29,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     replicas: 1,
     maxStaleMs: 0,
     bounds: BOUNDS,
+    refusals: { unexpected: 2 },
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
@@ -82,6 +83,7 @@ test('the verdict and the events follow a failure and the return of the member',
   const healthy = seen(first)
   assert.is(healthy.verdict.title, 'Every key is served and has a replica.')
   assert.ok(healthy.verdict.update.mayStart)
+  assert.is(healthy.refused, 6)
   assert.equal(
     healthy.members.map(({ name }) => name),
     names,
@@ -105,6 +107,7 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.not.ok(failed.verdict.update.mayStart)
   assert.is(failed.members.at(-1)?.state, 'down')
   assert.is(failed.members.at(-1)?.requests, null)
+  assert.is(failed.refused, 4)
   // The others keep its history.
   assert.ok((failed.samples[last]?.length ?? 0) >= 2)
 

@@ -7,6 +7,7 @@ import { ExpiryMode, Op, Operation } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Top } from '../../../src/observability/overview/index.ts'
+import { RefusalLog } from '../../../src/observability/refusal-log.ts'
 import { SlowLog } from '../../../src/observability/slow-log.ts'
 import { nameOf, prefixesOf, shownName } from '../../../src/observability/top/key-names.ts'
 import { Tally } from '../../../src/observability/top/tally.ts'
@@ -26,15 +27,16 @@ function started(withTop = 3) {
     const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30 }, clock, SILENT)
     const { calls, clusterInfo, store, samplers } = node
     const slowLog = new SlowLog()
+    const refusals = new RefusalLog(clock)
     const top = new Top({
-      ...{ self, clock, calls, clusterInfo, store, samplers, clients, slowLog },
+      ...{ self, clock, calls, clusterInfo, store, samplers, clients, slowLog, refusals },
       random: new SeededRandom(1),
       nowMs: () => node.cache.nowMs,
       isPrimary: (slot) => node.isPrimary(slot),
       removalOf: (key) => clusterInfo.removalOf(key),
     })
     top.start()
-    return { node, top, clients, slowLog, clock }
+    return { node, top, clients, slowLog, refusals, clock }
   })
   const run = (count: number, operation: (i: number) => Operation): void => {
     let open = count
@@ -188,6 +190,27 @@ test('a tally stays small and keeps frequent names', () => {
   for (let i = 0; i < 10_000; i++) tally.of(i % 100 === 99 ? 'frequent' : `${i}`).total++
   assert.equal(tally.largest(1), [['frequent', { total: 100 }]])
   assert.ok(tally.largest(10_000).length <= 2000)
+})
+
+test('refused commands are added up over the members, and routine ones do not displace others', () => {
+  const { all, members, report } = started()
+  const refusal = { protocol: 'resp', command: 'set', code: 'ERR', isRoutine: false }
+  for (const [i, { refusals }] of all.entries()) {
+    members.clock.advance(1000)
+    refusals.add({ ...refusal, reason: `${i} bytes`, clientAddress: `10.0.0.${i % 2}:5${i}`, clientName: 'web' })
+    for (let n = 0; n < 400; n++)
+      refusals.add({ ...refusal, command: `c${n % 80}`, reason: '', isRoutine: true, clientAddress: '' })
+  }
+  const [first, ...rest] = report().refused
+  assert.equal([first?.count, first?.reason], [3, '2 bytes'])
+  assert.equal(first?.clients, [
+    { host: '10.0.0.0', name: 'web' },
+    { host: '10.0.0.1', name: 'web' },
+  ])
+  assert.equal(
+    rest.map(({ isRoutine }) => isRoutine),
+    new Array(10).fill(true),
+  )
 })
 
 test.run()

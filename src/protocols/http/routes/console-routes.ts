@@ -256,7 +256,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       permission: 'top',
       operationId: 'top',
       tag: 'cluster',
-      summary: 'Returns hot and large keys, memory by prefix, clients and slow commands of the cluster',
+      summary: 'Returns hot and large keys, memory by prefix, clients, and slow and refused commands of the cluster',
       description:
         'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
       parameters: [],

@@ -8,7 +8,7 @@ import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from '.
 const SLAB_BYTES = 512
 
 export class BufferedReply implements ReplySink {
-  readonly #errors: ErrorCounter | null
+  readonly errors: ErrorCounter | null
   readonly #slabBytes: number
   #reply: ReplyWriter | null = null
   readonly #chunks: Buffer[] = []
@@ -16,7 +16,7 @@ export class BufferedReply implements ReplySink {
   #limitBytes = Number.POSITIVE_INFINITY
 
   constructor(errors: ErrorCounter | null = null, slabBytes: number = SLAB_BYTES) {
-    this.#errors = errors
+    this.errors = errors
     this.#slabBytes = slabBytes
   }
 
@@ -31,7 +31,7 @@ export class BufferedReply implements ReplySink {
   }
 
   get reply(): ReplyWriter {
-    this.#reply ??= new ReplyWriter(this, this.#slabBytes, this.#errors)
+    this.#reply ??= new ReplyWriter(this, this.#slabBytes)
     return this.#reply
   }
 

@@ -228,6 +228,7 @@ export class Dispatcher {
     if (!this.idle) return false
     this.#lastWasCheap = false
     this.#queue?.abort()
+    this.#session.answering = null
     this.#writerFor(this.#repliesOff()).error(error)
     this.#commandEnded()
     return true
@@ -277,7 +278,9 @@ export class Dispatcher {
     const reply = this.#output.reply()
     batch.maxStaleMs = this.#session.readStaleMs
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
-      const { action } = batch.commandOf(i)
+      const command = batch.commandOf(i)
+      const { action } = command
+      this.#session.answering = command
       ;(action as OneOperation).writeReply(
         reply,
         outcome,
@@ -372,8 +375,10 @@ export class Dispatcher {
     session.commands++
     const silent = this.#repliesOff()
     let admitted = false
+    session.answering = found ?? null
     try {
       const command = resolveCommand(found, args)
+      session.answering = command
       checkAllowed(session, command, args, this.#queue !== null)
       const elsewhere = this.#redirects?.redirectFor(command, args, session) ?? null
       session.asking = false
@@ -572,7 +577,7 @@ export class Dispatcher {
       this.#blocked = null
       if (error !== null) reply.error(errorText(error, Op.Get))
       // `replies` is null only for a call with watched keys.
-      else for (const one of replies ?? []) reply.raw(one)
+      else for (const one of replies ?? []) reply.encoded(one, false)
       finish()
     }
     if (timeoutMs === undefined) this.#context.atomic.run(call, done)
@@ -610,8 +615,8 @@ export class Dispatcher {
    * so that those of this command stay valid.
    */
   #later(silent: boolean, args: Arguments): DeferredReply {
-    const { maxReplyBytes, errorStats } = this.#context
-    const collector = new BufferedReply(errorStats).open(this.#session.protocol, maxReplyBytes)
+    const { maxReplyBytes } = this.#context
+    const collector = new BufferedReply(this.#session).open(this.#session.protocol, maxReplyBytes)
     const later: DeferredReply = {
       args,
       reply: silent ? this.#context.nowhere : collector.reply,

@@ -27,6 +27,7 @@ type RequestState = 'idle' | 'running' | 'late' | 'finished'
 
 /** Receives the result of the operation. */
 export interface RequestOwner {
+  readonly errors: ErrorCounter
   arrived(request: InFlightRequest, result: Outcome | CacheError): void
 }
 
@@ -50,9 +51,9 @@ export class InFlightRequest {
   readonly #key = Buffer.alloc(PREFIX_BYTES + MAX_LOGGED_BYTES)
   #keyBytes = 0
 
-  constructor(errors: ErrorCounter, clock: Clock) {
+  constructor(clock: Clock) {
     this.timing = new Timing(clock)
-    this.held = new BufferedReply(errors)
+    this.held = new BufferedReply({ countError: (text, isOfScript) => this.owner?.errors.countError(text, isOfScript) })
     this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
   }
 
@@ -78,17 +79,15 @@ export class InFlightRequest {
 }
 
 export class InFlightRequestPool {
-  readonly #errors: ErrorCounter
   readonly #clock: Clock
   readonly #idle: InFlightRequest[] = []
 
-  constructor(errors: ErrorCounter, clock: Clock) {
+  constructor(clock: Clock) {
     this.#clock = clock
-    this.#errors = errors
   }
 
   take(owner: RequestOwner): InFlightRequest {
-    const request = this.#idle.pop() ?? new InFlightRequest(this.#errors, this.#clock)
+    const request = this.#idle.pop() ?? new InFlightRequest(this.#clock)
     request.owner = owner
     return request
   }

@@ -26,10 +26,9 @@ import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
-import type { ErrorStats } from '../session/error-stats.ts'
 import type { Session } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
-import type { ReplyWriter } from '../wire/reply-writer.ts'
+import type { ErrorCounter, ReplyWriter } from '../wire/reply-writer.ts'
 import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
@@ -56,7 +55,6 @@ export interface PipelineContext {
   readonly commandStats: CommandStats
   readonly logger: Logger
   readonly requestPool: InFlightRequestPool
-  readonly errorStats: ErrorStats
   /** Discards replies that the client does not want. */
   readonly nowhere: ReplyWriter
 }
@@ -87,6 +85,10 @@ export class Pipeline implements RequestOwner {
     this.#context = context
     this.#commandStats = context.commandStats
     this.#trace = session.server.trace
+  }
+
+  get errors(): ErrorCounter {
+    return this.#session
   }
 
   /** The selected database. */
@@ -132,6 +134,7 @@ export class Pipeline implements RequestOwner {
     } catch (error) {
       if (this.#head !== null) return false
       this.#commandStats.count(command.id)
+      this.#session.answering = command
       writeCacheError(silent ? this.#context.nowhere : this.#output.reply(), error, this.#context.logger)
       return true
     }
@@ -277,6 +280,7 @@ export class Pipeline implements RequestOwner {
   }
 
   #writeReply(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
+    this.#session.answering = request.command
     if (result instanceof CacheError) {
       reply.error(errorText(result, request.operation.code))
       return

@@ -24,7 +24,6 @@ import type { SavedOutcome, SessionCommand } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { CROSS_SLOT, errorText, outcomeBytes, replyTooLarge } from '../commands/outcome-reply.ts'
-import { writeScriptReply } from '../commands/server/scripting.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -174,6 +173,7 @@ export class TransactionRun {
     const writeReply = this.#replies.get(this.#at)
     this.#replies.delete(this.#at++)
     this.#end = Math.max(this.#end, this.#at)
+    if (this.#options.isExec) this.#options.session.answering = queued.command
     if (writeReply === undefined) this.#direct(queued, next)
     else {
       writeReply()
@@ -220,7 +220,7 @@ export class TransactionRun {
     count(member.command)
     try {
       session.server.scripts.prepare(callOf(member.args, session), (script) => {
-        if (Buffer.isBuffer(script)) this.#replies.set(member.index, () => writeScriptReply(this.#reply, script))
+        if (typeof script === 'string') this.#replies.set(member.index, () => this.#reply.error(script))
         else unit.members.push({ ...member, script })
         next(true)
       })
@@ -265,7 +265,7 @@ export class TransactionRun {
       this.#replies.set(index, () => reply.error(replyTooLarge(this.#options.maxReplyBytes)))
     else {
       this.#held += bytes.length
-      this.#replies.set(index, () => (script === undefined ? reply.raw(bytes) : writeScriptReply(reply, bytes)))
+      this.#replies.set(index, () => reply.encoded(bytes, script !== undefined))
     }
   }
 

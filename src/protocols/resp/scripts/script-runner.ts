@@ -38,6 +38,7 @@ import { TransactionRun } from '../execute/transaction.ts'
 import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
+import { errorOf } from '../wire/reply-writer.ts'
 import type { ScriptCache } from './script-cache.ts'
 
 export interface ScriptRunnerOptions {
@@ -129,7 +130,7 @@ export class ScriptRunner implements Scripts {
     })
   }
 
-  run(call: ScriptCall, done: (reply: Buffer) => void): void {
+  run(call: ScriptCall, done: (reply: Buffer | string) => void): void {
     this.#admit(call, done, (input, readOnly) => {
       if (call.keys.length === 0 && isSharded(call.session.database))
         this.#runInSlices(call.session, input, readOnly, done)
@@ -137,7 +138,7 @@ export class ScriptRunner implements Scripts {
     })
   }
 
-  prepare(call: ScriptCall, done: (script: PreparedScript | Buffer) => void): void {
+  prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void {
     this.#admit(call, done, (input, readOnly) => done(this.#prepared(call.session, input, readOnly)))
   }
 
@@ -181,20 +182,20 @@ export class ScriptRunner implements Scripts {
     return scripts.keep(body)
   }
 
-  /** Finds the script of a call, and checks that it may run. `refuse` gets an error reply. */
+  /** Finds the script of a call, and checks that it may run. `refuse` gets the text of an error. */
   #admit(
     { session, script: given, isSha, keys, args, readOnly: isReadCommand }: ScriptCall,
-    refuse: (reply: Buffer) => void,
+    refuse: (error: string) => void,
     admit: (input: ScriptInput, readOnly: boolean) => void,
   ): void {
     const found = (script: Script | undefined): void => {
       if (script === undefined) {
-        refuse(errorReply('NOSCRIPT No matching script. Please use EVAL.'))
+        refuse('NOSCRIPT No matching script. Please use EVAL.')
         return
       }
       const refusal = refusalOf(script, session, isReadCommand)
       if (refusal !== null) {
-        refuse(errorReply(refusal))
+        refuse(refusal)
         return
       }
       const readOnly = isReadCommand || script.flags?.has('no-writes') === true
@@ -210,17 +211,18 @@ export class ScriptRunner implements Scripts {
     else this.#find(sha, session.barrier.around(found))
   }
 
-  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer) => void): void {
+  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
     const writer = new ScriptWriter(session)
     const client = this.#clientOf({ session, readOnly, atomic: null, writer })
     const finish = (reply: Buffer): void => {
-      if (writer.hasWritten) session.cache.cluster.sync((error) => done(error === null ? reply : this.#failure(error)))
+      if (writer.hasWritten)
+        session.cache.cluster.sync((error) => done(error === null ? reply : errorText(error, Op.Get)))
       else done(reply)
     }
     this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
   }
 
-  #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer) => void): void {
+  #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer | string) => void): void {
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
     const { database } = session
@@ -243,7 +245,7 @@ export class ScriptRunner implements Scripts {
       },
       done: (error) => {
         runEffects(effects, error)
-        done(error === null ? reply : errorReply(errorText(error, Op.Get)))
+        done(error === null ? reply : errorText(error, Op.Get))
       },
     })
   }
@@ -373,7 +375,12 @@ export class ScriptRunner implements Scripts {
     const { logger, table, maxReplyBytes } = this.#options
     const { cache } = session
     const { writer } = reply
-    const finish = (): void => done(reply.toBuffer())
+    const replied = (bytes: Buffer): void => {
+      const error = errorOf(bytes)
+      if (error !== null) session.reportRefusal(table.find(args) ?? null, error, 'call')
+      done(bytes)
+    }
+    const finish = (): void => replied(reply.toBuffer())
     try {
       const command = resolved(table, args)
       const { action } = command
@@ -420,7 +427,7 @@ export class ScriptRunner implements Scripts {
           runDirect: () => {},
           done: () => {
             const bytes = reply.toBuffer()
-            done(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
+            replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
         }).run()
       } else {

@@ -13,11 +13,13 @@ import { Timing } from '../../../model/timing.ts'
 import type { RunTime } from '../../../scripting/index.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
-import type { ReplyWriter } from '../wire/reply-writer.ts'
+import type { ErrorCounter, ReplyWriter } from '../wire/reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
+import type { ErrorStats } from './error-stats.ts'
 import type { KeyTracking } from './key-tracking.ts'
 import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
+import { describeRefusal, type ErrorSource } from './refusals.ts'
 import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
 
@@ -135,13 +137,16 @@ export interface PreparedScript {
 
 /** What the script commands need. */
 export interface Scripts {
-  /** Runs a script. `done` gets its reply in RESP, during this call or later. */
-  run(call: ScriptCall, done: (reply: Buffer) => void): void
   /**
-   * For a script with keys in a transaction. `done` gets the script or an error reply, during this
+   * Runs a script. `done` gets its reply in RESP or the text of the server's error, during this
+   * call or later.
+   */
+  run(call: ScriptCall, done: (reply: Buffer | string) => void): void
+  /**
+   * For a script with keys in a transaction. `done` gets the script or an error text, during this
    * call or later. Throws `ReplyError` if the script cannot be compiled.
    */
-  prepare(call: ScriptCall, done: (script: PreparedScript | Buffer) => void): void
+  prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void
   /**
    * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
    * be compiled or there is no room.
@@ -172,6 +177,7 @@ export interface RespServerState {
   readonly keyspaceEvents: KeyspaceEvents
   readonly leases: LeaseReads
   readonly trace: CommandTrace
+  readonly errorStats: ErrorStats
   readonly scripts: Scripts
   readonly sessions: ReadonlyMap<number, Session>
   readonly settings: RedisSettings
@@ -196,7 +202,7 @@ export interface RespServerState {
   resetStats(): void
 }
 
-export class Session implements Requester {
+export class Session implements Requester, ErrorCounter {
   readonly id: number
   /** `host:port` of the client, and of this member. */
   readonly address: string
@@ -247,6 +253,8 @@ export class Session implements Requester {
   database = 0
   /** `client|kill` for a subcommand; empty before the first command. */
   lastCommand = ''
+  /** The command whose reply is being written. `null` if the client has named no known one. */
+  answering: { readonly name: string } | null = null
   commands = 0
   watches: Watch[] = []
   /**
@@ -318,6 +326,19 @@ export class Session implements Requester {
   /** For the log of logins and refusals. */
   get client(): LoggedClient {
     return { protocol: 'resp', address: this.address }
+  }
+
+  countError(text: string, isOfScript: boolean): void {
+    this.server.errorStats.count(text)
+    this.reportRefusal(this.answering, text, isOfScript ? 'script' : 'command')
+  }
+
+  reportRefusal(command: Session['answering'], text: string, source: ErrorSource): void {
+    this.server.trace.requests.refusals.add({
+      ...describeRefusal(command?.name ?? '', text, source),
+      clientAddress: this.address,
+      clientName: this.name || this.libName,
+    })
   }
 
   logIn(user: User): void {

@@ -14,10 +14,13 @@ export type Protocol = 2 | 3
 
 /** Counts error replies. */
 export interface ErrorCounter {
-  count(text: string): void
+  /** `isOfScript`: a script has returned the text. */
+  countError(text: string, isOfScript: boolean): void
 }
 
 export interface ReplySink {
+  /** Absent or `null` for replies that no client gets. */
+  readonly errors?: ErrorCounter | null
   /**
    * Takes `buffer[0, end)`. Returns true if the buffer may be overwritten at once, false if the
    * sink keeps it. The sink may then release it to the buffer pool.
@@ -47,22 +50,24 @@ const UNDERSCORE = 0x5f
 const COPY_BYTES = 32
 /** Room for a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
+const MAX_ERROR_BYTES = 4096
 
 export class ReplyWriter {
   protocol: Protocol = 2
-  /** `null` for replies that no client gets. */
-  readonly errors: ErrorCounter | null
   #ownSlab: Buffer
   /** The buffer in use: `#ownSlab`, or a larger one from the buffer pool. */
   #slab: Buffer
   #at = 0
   #sink: ReplySink
 
-  constructor(sink: ReplySink, slabBytes: number, errors: ErrorCounter | null = null) {
+  constructor(sink: ReplySink, slabBytes: number) {
     this.#sink = sink
-    this.errors = errors
     this.#ownSlab = Buffer.allocUnsafeSlow(slabBytes)
     this.#slab = this.#ownSlab
+  }
+
+  get errors(): ErrorCounter | null {
+    return this.#sink.errors ?? null
   }
 
   /** Bytes in the buffer that were not flushed yet. */
@@ -127,7 +132,7 @@ export class ReplyWriter {
    * would end the reply.
    */
   error(text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
-    this.errors?.count(text)
+    this.errors?.countError(text, false)
     this.#line(DASH, text.replace(/[\r\n]/g, ' '), encoding)
   }
 
@@ -232,6 +237,13 @@ export class ReplyWriter {
     this.#copy(bytes, start, end)
   }
 
+  /** Writes one reply that is already encoded, and counts it if it is an error. */
+  encoded(reply: Buffer, isOfScript: boolean): void {
+    this.raw(reply)
+    const error = errorOf(reply)
+    if (error !== null) this.errors?.countError(error, isOfScript)
+  }
+
   #reserve(bytes: number): void {
     if (this.#at + bytes <= this.#slab.length) return
     this.flush()
@@ -299,6 +311,11 @@ export class ReplyWriter {
     else bytes.copy(slab, at, start, end)
     this.#at = at + length
   }
+}
+
+/** The text of an encoded reply, up to 4 KiB, if the reply is an error. Otherwise `null`. */
+export function errorOf(reply: Buffer): string | null {
+  return reply[0] === DASH ? reply.toString('utf8', 1, Math.min(reply.length - 2, MAX_ERROR_BYTES)) : null
 }
 
 /** The shortest text that stands for this number. */

@@ -56,7 +56,6 @@ class Server {
   constructor(instance: Instance, table: CommandTable) {
     const { cache } = instance.node
     const { clock } = instance
-    const errorStats = new ErrorStats()
     this.instance = instance
     // What GET and CLIENT use.
     this.#server = {
@@ -64,6 +63,7 @@ class Server {
       clock,
       cluster: false,
       trace: new CommandTrace(clock),
+      errorStats: new ErrorStats(),
       sessions: new Map(),
       tracking: new KeyTracking(cache.cluster, clock),
       pause: null,
@@ -72,8 +72,7 @@ class Server {
       cache,
       table,
       logger: SILENT,
-      errorStats,
-      requestPool: new InFlightRequestPool(errorStats, clock),
+      requestPool: new InFlightRequestPool(clock),
       commandStats: new CommandStats(clock, table.all, () => {}),
       nowhere: new ReplyWriter({ take: () => true }, 64),
       maxTransactionBytes: 2 ** 20,

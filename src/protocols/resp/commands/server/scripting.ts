@@ -4,7 +4,6 @@
 import type { ScriptCall, Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
-import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, replyWhen, updates } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
@@ -19,10 +18,6 @@ const HELP = [
   'LOAD <script>',
   '    Load a script into the scripts cache without executing it.',
 ]
-
-/** Begins an error reply. */
-const DASH = 0x2d
-const MAX_ERROR_CODE_BYTES = 100
 
 const row = directRows('scripting', () => 'Depends on the script.')
 
@@ -74,13 +69,11 @@ function evalRow(name: string, isSha: boolean, readOnly: boolean, summary: strin
 }
 
 function evaluate(call: Call, script: ScriptCall): void {
-  replyWhen<Buffer>(call, (done) => call.session.server.scripts.run(script, done), writeScriptReply)
-}
-
-/** Writes the reply of a script, and counts it if it is an error. */
-export function writeScriptReply(reply: ReplyWriter, bytes: Buffer): void {
-  reply.raw(bytes)
-  if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE_BYTES))
+  replyWhen<Buffer | string>(
+    call,
+    (done) => call.session.server.scripts.run(script, done),
+    (reply, result) => (typeof result === 'string' ? reply.error(result) : reply.encoded(result, true)),
+  )
 }
 
 function load(call: Call): void {

@@ -1,0 +1,115 @@
+/**
+ * Refusal log: the errors that clients of this member have received. Many applications hide them.
+ *
+ * Errors with the same protocol, command, code and reason share a row, whatever numbers the reason
+ * contains. If there are too many rows, the frequent ones are kept, as in `Tally`. The protocol
+ * servers remove values from the reasons, and decide which errors are routine.
+ */
+import type { Clock } from '../lib/clock.ts'
+import type { Sample } from './metric-registry.ts'
+import type { RefusedClient, RefusedCommand } from './top/top-report.ts'
+
+export interface Refusal extends Pick<RefusedCommand, 'protocol' | 'command' | 'code' | 'reason'> {
+  /** The client has chosen `command`, so it is no label of the metric. */
+  readonly isUnknown?: boolean
+  readonly inScript?: boolean
+  readonly isRoutine: boolean
+  /** `host:port`. Empty if the client is connected to another member. */
+  readonly clientAddress: string
+  readonly clientName?: string
+}
+
+/** A row is forgotten this long after its last error. */
+const KEPT_MS = 60 * 60_000
+const MAX_ROWS = 200
+const MAX_CLIENTS = 5
+const MAX_REASON_CHARS = 300
+const MAX_NAME_CHARS = 100
+
+export class RefusalLog {
+  readonly #clock: Clock
+  #rows = new Map<string, RefusedCommand>()
+  readonly #totals = new Map<string, { readonly labels: Sample['labels']; value: number }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** `code` must come from a fixed set, and so must `command` unless `isUnknown`. */
+  add(refusal: Refusal): void {
+    const { protocol, command, code, isRoutine, inScript = false, clientAddress, clientName = '' } = refusal
+    this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
+    const nowMs = this.#clock.wallMs()
+    // A slice would keep the whole text in memory.
+    const reason = Buffer.from(refusal.reason.slice(0, MAX_REASON_CHARS)).toString()
+    const host = clientAddress.slice(0, clientAddress.lastIndexOf(':')).replace(/^\[|\]$/g, '')
+    const clients = clientAddress === '' ? [] : [{ host, name: clientName.slice(0, MAX_NAME_CHARS) }]
+    const row = {
+      protocol,
+      command,
+      inScript,
+      code,
+      reason,
+      isRoutine,
+      count: 1,
+      firstMs: nowMs,
+      lastMs: nowMs,
+      clients,
+    }
+    const id = idOf(row)
+    const known = this.#rows.get(id)
+    if (known === undefined && this.#rows.size >= MAX_ROWS) {
+      const kept = this.rows().sort((a, b) => Number(a.isRoutine) - Number(b.isRoutine) || b.count - a.count)
+      this.#rows = new Map(kept.slice(0, MAX_ROWS / 2).map((each) => [idOf(each), each]))
+    }
+    this.#rows.set(id, known === undefined || nowMs - known.lastMs >= KEPT_MS ? row : merged(row, known))
+  }
+
+  /** The rows with an error in the last hour, the latest first. */
+  rows(): RefusedCommand[] {
+    const nowMs = this.#clock.wallMs()
+    return [...this.#rows.values()].filter(({ lastMs }) => nowMs - lastMs < KEPT_MS).sort(latestFirst)
+  }
+
+  /** The number of errors in `rows` that are not routine. */
+  get unexpected(): number {
+    return this.rows().reduce((sum, { count, isRoutine }) => sum + (isRoutine ? 0 : count), 0)
+  }
+
+  /** Errors since the start, by protocol, command and code. */
+  get totals(): readonly Sample[] {
+    return [...this.#totals.values()]
+  }
+
+  #count(protocol: string, command: string, code: string): void {
+    const id = `${protocol} ${command} ${code}`
+    const total = this.#totals.get(id)
+    if (total === undefined) this.#totals.set(id, { labels: { protocol, command, code }, value: 1 })
+    else total.value++
+  }
+}
+
+/** Adds up the rows of several members. The most frequent comes first. */
+export function sumRefusals(rows: readonly RefusedCommand[]): RefusedCommand[] {
+  const groups = Map.groupBy(rows.toSorted(latestFirst), idOf)
+  return [...groups.values()].map((group) => group.reduce(merged)).sort((a, b) => b.count - a.count)
+}
+
+function idOf({ protocol, command, inScript, code, reason, isRoutine }: RefusedCommand): string {
+  return `${protocol} ${command} ${inScript} ${isRoutine} ${code} ${reason.replace(/\d+/g, '')}`
+}
+
+function merged(later: RefusedCommand, earlier: RefusedCommand): RefusedCommand {
+  const isNew = ({ host, name }: RefusedClient): boolean =>
+    !later.clients.some((client) => client.host === host && client.name === name)
+  return {
+    ...later,
+    count: later.count + earlier.count,
+    firstMs: Math.min(later.firstMs, earlier.firstMs),
+    clients: [...later.clients, ...earlier.clients.filter(isNew)].slice(0, MAX_CLIENTS),
+  }
+}
+
+function latestFirst(a: RefusedCommand, b: RefusedCommand): number {
+  return b.lastMs - a.lastMs
+}

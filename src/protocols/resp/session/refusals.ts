@@ -1,0 +1,74 @@
+/**
+ * Refusals: describes error replies for the refusal log, without values and secrets.
+ *
+ * An error that repeats an argument has it in single quotes, so quoted text is removed unless it is
+ * a name. A script can put any value into its error, so only its position is kept. The commands
+ * that a script calls are reported separately, with their reasons.
+ */
+import { ERRORS } from '../../../model/errors.ts'
+import type { Refusal } from '../../../observability/refusal-log.ts'
+
+/** `script`: the text is the reply of a script. `call`: a script has called the command. */
+export type ErrorSource = 'command' | 'script' | 'call'
+
+/** Scripts can invent further codes, which count as `ERR`. */
+const CODES: ReadonlySet<string> = new Set([
+  ...Object.values(ERRORS).map(({ resp }) => resp),
+  ...'ASK BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOPROTO NOSCRIPT NOTBUSY UNBLOCKED WRONGPASS'.split(' '),
+])
+/** Clients react to these codes by themselves. */
+const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'MOVED', 'NOSCRIPT'])
+/** Libraries and exporters try these commands to learn what the server supports. */
+const PROBES =
+  /^(hello|client\|(setinfo|maint_notifications|capa)|readonly|(cluster|command|commandlog|module|sentinel)(\|.*)?)$/
+/** A failed login is no answer to a probe. */
+const LOGIN_CODES: ReadonlySet<string> = new Set(['DENIED', 'NOAUTH', 'WRONGPASS'])
+
+const UNKNOWN = /^ERR (?:unknown (?:sub)?command|Unknown Redis command called from script: (?:sub)?command) '(.*?)'/s
+/** Other text in the place of a name may be a value, for example from a broken request. */
+const NAME = /^[a-z][a-z_.|-]{0,39}$/i
+const MAX_QUOTING_CHARS = 500
+/** The engine has stopped a script, because of its time or memory. */
+const STOPPED = /^ERR (.+) script: [0-9a-f]{40}$/
+const POSITION = / script: ([0-9a-f]{8})[0-9a-f]{32}, on @user_script:(\d+)\.$/
+
+/** `text` is the error reply. `known` is the name of the command, or empty if it is not known. */
+export function describeRefusal(
+  known: string,
+  text: string,
+  source: ErrorSource,
+): Omit<Refusal, 'clientAddress' | 'clientName'> {
+  const [word = ''] = text.split(' ', 1)
+  const code = CODES.has(word) ? word : 'ERR'
+  const unknown = source === 'script' ? undefined : UNKNOWN.exec(text)?.[1]
+  const name = unknown !== undefined && NAME.test(unknown) ? unknown.toLowerCase() : ''
+  const command = [known, name].filter((part) => part !== '').join('|')
+  return {
+    protocol: 'resp',
+    command,
+    isUnknown: unknown !== undefined || known === '',
+    inScript: source === 'call',
+    code,
+    reason: source === 'script' ? scriptReason(text) : withoutArguments(text.slice(word.length + 1), command),
+    isRoutine: source === 'command' && (ROUTINE_CODES.has(code) || (PROBES.test(command) && !LOGIN_CODES.has(code))),
+  }
+}
+
+function scriptReason(text: string): string {
+  const [, sha, line] = POSITION.exec(text) ?? []
+  if (sha !== undefined) return `script ${sha} failed in line ${line}`
+  return STOPPED.exec(text)?.[1] ?? 'the script returned an error'
+}
+
+function withoutArguments(reason: string, command: string): string {
+  const text = reason.replace(/, with args beginning with: .*/s, '').replace(/^(Unsupported option) .*/s, '$1')
+  // An argument can contain quotes itself.
+  const [start, end] = [text.indexOf(" '") + 2, text.lastIndexOf("'")]
+  if (start < 2) return text
+  // A long error of a script's command has lost its end.
+  if (end < start || text.length > MAX_QUOTING_CHARS) return `${text.slice(0, start)}…'`
+  const quoted = text.slice(start, end).toLowerCase()
+  const isName =
+    command === 'config|set' ? NAME.test(quoted) : [command, ...command.split('|'), 'maxmemory'].includes(quoted)
+  return isName ? text : `${text.slice(0, start)}…${text.slice(end)}`
+}

@@ -1,0 +1,51 @@
+/** The refusal log: how long it keeps errors, and its limits. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RefusalLog } from '../../src/observability/refusal-log.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+
+const test = suite('refusal log')
+
+const OOM = {
+  protocol: 'resp',
+  command: 'set',
+  code: 'OOM',
+  reason: 'full',
+  isRoutine: false,
+  clientAddress: '[::1]:5',
+}
+
+test('a row stays for an hour after its last error, and the metric for ever', () => {
+  const clock = new FakeClock()
+  const log = new RefusalLog(clock)
+  log.add(OOM)
+  clock.advance(59 * 60_000)
+  log.add(OOM)
+  log.add({ ...OOM, code: 'MOVED', isRoutine: true })
+  clock.advance(59 * 60_000)
+  assert.is(log.unexpected, 2)
+  assert.equal(log.rows()[0]?.clients, [{ host: '::1', name: '' }])
+  clock.advance(60_000)
+  assert.equal(log.rows(), [])
+  log.add(OOM)
+  assert.equal([log.unexpected, log.totals[0]?.value], [1, 3])
+})
+
+test('a flood of invented commands and names neither grows the log nor displaces a repeated error', () => {
+  const log = new RefusalLog(new FakeClock())
+  for (let i = 0; i < 20; i++) log.add({ ...OOM, clientName: `${i}`.repeat(500) })
+  for (let i = 0; i < 1000; i++) log.add({ ...OOM, command: `c${i}`, isUnknown: true, reason: 'x'.repeat(5000) })
+  const rows = log.rows()
+  assert.ok(rows.length <= 200)
+  assert.ok(JSON.stringify(rows).length < 120_000)
+  assert.is(rows.find(({ command }) => command === 'set')?.clients.length, 5)
+  assert.equal(
+    log.totals.map(({ labels, value }) => [labels['command'], value]),
+    [
+      ['set', 20],
+      ['unknown', 1000],
+    ],
+  )
+})
+
+test.run()
