@@ -4,6 +4,7 @@ import type { AccessControl } from '../../src/access/index.ts'
 import type { Cache } from '../../src/cache/cache.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
+import { RequestLog } from '../../src/observability/request-log.ts'
 import { GrpcServer } from '../../src/protocols/grpc/index.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
 import { clientMemory } from '../support/client-memory.ts'
@@ -20,6 +21,7 @@ export type Request =
   | readonly [protocol: 'grpc', method: string, message: object]
 
 export interface AllServers {
+  readonly requests: RequestLog
   readonly ports: Readonly<Record<Request[0], number>>
   /**
    * Sends a request on a new connection, as `user` with the password `pw`. Returns all that the
@@ -35,9 +37,10 @@ export async function startAllServers(
   logger: Logger = SILENT,
 ): Promise<AllServers> {
   const clock = new SystemClock()
-  const shared = { cache, access, logger, clock, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
+  const requests = new RequestLog(clock)
+  const shared = { cache, access, logger, clock, requests, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
   const resp = await startServer(shared)
-  const http = httpServer({ cache, access, logger })
+  const http = httpServer({ cache, access, logger, requests })
   const text = new TextServer({ ...shared, clientMemory: clientMemory() })
   const grpc = new GrpcServer({ ...shared, clientMemory: clientMemory(), ready: () => true })
   const ports = {
@@ -48,6 +51,7 @@ export async function startAllServers(
   }
   const grpcClient = new GrpcClient(ports.grpc, CACHE, 'cache.proto')
   return {
+    requests,
     ports,
     ask: (sent, user) => {
       const authorization = `Basic ${btoa(`${user}:pw`)}`
