@@ -89,6 +89,12 @@ export class History {
     this.#last = { counters, ms: nowMs }
   }
 
+  /** Adds the samples of an earlier process with the same name, which another member has kept. */
+  restore(samples: readonly Sample[]): void {
+    const first = this.#samples[0]?.[0] ?? Number.POSITIVE_INFINITY
+    this.#samples = [...samples.filter(([at]) => at < first), ...this.#samples].slice(-KEPT_SAMPLES)
+  }
+
   /** The samples after a step, the oldest first. */
   after(step: number): readonly Sample[] {
     return this.#samples.filter(([at]) => at > step)

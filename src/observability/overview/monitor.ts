@@ -10,7 +10,7 @@ import { isLive } from '../../model/member-state.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
-import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
+import { type Counters, History, KEPT_SAMPLES, type Sample, STEP_MS } from './history.ts'
 import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
@@ -25,6 +25,11 @@ export interface SlotCounters {
   readonly failedOver: number
   readonly lost: number
   readonly transferred: number
+}
+
+interface Answer extends MemberFigures {
+  /** For the first call of a member: its own samples, so that they outlive a rolling update. */
+  readonly yours: readonly Sample[]
 }
 
 export interface MonitorParts {
@@ -66,8 +71,10 @@ export class Monitor {
   constructor(parts: MonitorParts) {
     this.#parts = parts
     this.#history = new History(parts.bounds)
-    parts.calls.handle(CallKind.Monitor, (_from, body, respond) => {
-      respond?.(Buffer.from(JSON.stringify(this.#ownFigures(Number(body.toString())))))
+    parts.calls.handle(CallKind.Monitor, (from, body, respond) => {
+      const afterStep = Number(body.toString())
+      const yours = afterStep === 0 ? (this.#others.get(from.name)?.samples ?? []) : []
+      respond?.(Buffer.from(JSON.stringify({ ...this.#ownFigures(afterStep), yours } satisfies Answer)))
     })
   }
 
@@ -106,9 +113,11 @@ export class Monitor {
       const known = this.#others.get(name)?.samples ?? []
       const after = String(known.at(-1)?.[0] ?? 0)
       calls.call(name, CallKind.Monitor, Buffer.from(after), ASK_MS, (_failure, body) => {
-        const figures = body === null ? null : (JSON.parse(body.toString()) as MemberFigures)
-        if (figures !== null)
+        if (body !== null) {
+          const { yours, ...figures } = JSON.parse(body.toString()) as Answer
+          this.#history.restore(yours)
           this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
+        }
         if (--open === 0) done()
       })
     }

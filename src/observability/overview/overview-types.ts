@@ -31,7 +31,7 @@ export interface ShownMember {
   /** Empty if unknown. */
   readonly version: string
   readonly slots: number
-  /** The figures of the last sample. `null` if the member is down or has none yet. */
+  /** Rates are those at the end of the charts. `null` if the member is down or has no sample. */
   readonly keys: number | null
   readonly requests: number | null
   readonly cpu: number | null

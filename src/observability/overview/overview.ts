@@ -29,9 +29,11 @@ export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
+  // The charts end here too, because some members may not have sampled the latest step yet.
+  const step = samples.reduce((latest, [at]) => Math.max(latest, at), 0) - 1
   const members = report.members
     .filter(({ state }) => state !== 'left')
-    .map((member) => shownMember(member, figures.get(member.name), records, nowMs))
+    .map((member) => shownMember(member, figures.get(member.name), records, step, nowMs))
     .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
   const slots = groupsOf(ranges)
   const copies = members.flatMap(({ name, state }) =>
@@ -69,12 +71,13 @@ function shownMember(
   member: MemberReport,
   figures: MemberFigures | undefined,
   records: readonly EventRecord[],
+  step: number,
   nowMs: number,
 ): ShownMember {
   const { name, zone, slots, state, leaving, figures: stats } = member
   const isDown = state === 'dead'
   const failure = isDown ? records.findLast((record) => record.kind === 'failed' && record.member === name) : undefined
-  const last = isDown ? undefined : figures?.samples.at(-1)
+  const last = isDown ? undefined : figures?.samples.findLast(([at]) => at === step)
   const figure = (wanted: (typeof FIGURES)[number]): number | null => last?.[FIGURES.indexOf(wanted) + 1] ?? null
   const requests = (['http', 'resp', 'text', 'grpc'] as const).map(figure)
   return {
@@ -84,7 +87,7 @@ function shownMember(
     zone,
     version: figures?.version ?? '',
     slots,
-    keys: figure('keys'),
+    keys: isDown ? null : (figures?.samples.at(-1)?.[FIGURES.indexOf('keys') + 1] ?? null),
     requests: last === undefined ? null : requests.reduce<number>((sum, rate) => sum + (rate ?? 0), 0),
     cpu: figure('cpu'),
     bytes: stats?.bytes ?? null,

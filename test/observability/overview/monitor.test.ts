@@ -11,7 +11,7 @@ import type { Counters } from '../../../src/observability/overview/history.ts'
 import { Monitor } from '../../../src/observability/overview/index.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
-import { setOf } from '../../support/operations.ts'
+import { getOf, setOf } from '../../support/operations.ts'
 
 const test = suite('monitoring: monitor')
 
@@ -99,6 +99,14 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.ok((healthy.samples[last]?.length ?? 0) >= 2)
   assert.equal(seen(first, healthy.samples[first]?.at(-1)?.[0]).samples[last], [])
 
+  // The table shows a burst at the same time as the chart, which omits the latest step.
+  for (let i = 0; i < 300; i++) cache.execute(getOf(`key ${i}`), () => {})
+  for (let i = 0; i < 3; i++) {
+    members.clock.advance(5000)
+    const { samples, figures, members: rows } = seen(first)
+    assert.is(rows[0]?.requests, samples[first]?.at(-2)?.[figures.indexOf('resp') + 1])
+  }
+
   monitors.get(last)?.close()
   members.kill(last, true)
   members.runUntil(() => seen(first).verdict.level === 'bad', 10_000, 'the failure', 250)
@@ -125,6 +133,8 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.match(textsOf(back), new RegExp(`${last} is back after [\\d.]+ s`))
   assert.match(textsOf(back), `${last} failed`)
   assert.not.match(textsOf(back), 'no replica')
+  // The new process has its earlier history again.
+  assert.equal(seen(last).samples[last]?.[0], healthy.samples[last]?.[0])
   for (const monitor of monitors.values()) monitor.close()
   members.close()
 })
