@@ -59,8 +59,13 @@ test('every route is listed, and Execute sends the form and shows the response',
   await browser.open(`http://127.0.0.1:${port}/docs`)
   await browser.until('document.querySelectorAll(".opblock").length > 10')
   const { paths } = JSON.parse((await call(port, '/openapi.json')).text) as { paths: Record<string, object> }
-  const operations = Object.values(paths).reduce((sum, methods) => sum + Object.keys(methods).length, 0)
+  const operations = Object.values(paths)
+    .flatMap(Object.keys)
+    .filter((method) => method !== 'head').length
   assert.is(await browser.evaluate('document.querySelectorAll(".opblock").length'), operations)
+  assert.equal(await browser.texts('.authorization__btn, .auth-wrapper'), [])
+  assert.not.match((await browser.texts('.opblock-summary-description')).join(), '`')
+  assert.equal(await browser.texts('a[href$="/console"]:not(.nostyle)'), ['web console'])
 
   assert.equal(await execute(browser, 'pairs-setPairs'), ['200', '{"set":4}'])
   assert.is((await call(port, '/get/xyz-1')).text, '"three"')

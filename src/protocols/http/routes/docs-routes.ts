@@ -52,15 +52,26 @@ const PAGE = `<!doctype html>
 </html>
 `
 
-/** By default, `validatorUrl` sends the document to an external service. */
-const START = `SwaggerUIBundle({
-  url: '/openapi.json',
-  dom_id: '#swagger-ui',
-  presets: [SwaggerUIBundle.presets.apis],
-  deepLinking: true,
-  tryItOutEnabled: true,
-  displayRequestDuration: true,
-  validatorUrl: null,
+/**
+ * The page omits what only generated clients need: HEAD, and the logins, because the browser asks
+ * for a password if there is one. By default, `validatorUrl` sends the document to an external
+ * service.
+ */
+const START = `fetch('/openapi.json').then((response) => response.json()).then((spec) => {
+  delete spec.components.securitySchemes
+  for (const path of Object.values(spec.paths)) {
+    delete path.head
+    for (const operation of Object.values(path)) delete operation.security
+  }
+  SwaggerUIBundle({
+    spec,
+    dom_id: '#swagger-ui',
+    presets: [SwaggerUIBundle.presets.apis],
+    deepLinking: true,
+    tryItOutEnabled: true,
+    displayRequestDuration: true,
+    validatorUrl: null,
+  })
 })
 `
 

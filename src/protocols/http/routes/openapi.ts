@@ -16,7 +16,7 @@ const TAGS: readonly { readonly name: string; readonly description: string }[] =
   { name: 'documents', description: 'This documentation.' },
 ]
 
-const DESCRIPTION = `A replicated in-memory cache. Every member serves every key.
+const DESCRIPTION = `A replicated in-memory cache. Every member serves every key. See also the [web console](/console), and [this document as JSON](/openapi.json).
 
 All routes use the same keys. A key is UTF-8 text. A value is a string or JSON. Every \`GET\` route also supports \`HEAD\`, and every path supports \`OPTIONS\`.
 
@@ -100,7 +100,8 @@ function operationOf(route: Route): Record<string, unknown> {
   return {
     operationId,
     tags: [tag],
-    summary,
+    // Unlike descriptions, summaries are not Markdown.
+    summary: summary.replaceAll('`', ''),
     ...(description === undefined ? {} : { description }),
     ...(parameters.length === 0 ? {} : { parameters: parameters.map(parameterOf) }),
     ...(body === undefined
@@ -125,7 +126,7 @@ function headOf(route: Route): Record<string, unknown> {
   return {
     ...operation,
     operationId: `${route.operationId}Head`,
-    summary: `Returns the headers of \`GET ${route.path}\``,
+    summary: `Returns the headers of GET ${route.path}`,
     responses: Object.fromEntries(
       responses.map(([status, { description, headers }]) => [
         status,

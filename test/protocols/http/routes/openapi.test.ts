@@ -299,7 +299,7 @@ test('the page loads only its own files, and its policy allows nothing else', as
     if (path.endsWith('.css')) assert.not.match(file.text, /url\(["']?https?:|@import/)
   }
   const start = (await call(port, '/docs/start.js')).text
-  assert.match(start, "url: '/openapi.json'")
+  assert.match(start, "fetch('/openapi.json')")
   assert.match(start, 'validatorUrl: null')
   for (const path of ['/docs/none.js', '/docs/..%2Fpackage.json', '/docs/../package.json', '/docs/swagger-ui.css/x']) {
     assert.is((await call(port, path)).status, 404, path)
