@@ -18,6 +18,8 @@ const RUNTIME_BYTES = 200 * 2 ** 20
  * the next one.
  */
 const LEAST_CPUS = 0.5
+/** Enough connections for a member that only its own machine can reach. */
+const LEAST_LOCAL_CLIENTS = 1000
 
 /**
  * Variables that Kubernetes injects for Services, in its own format and in that of Docker links.
@@ -47,7 +49,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
       `the CPU limit is ${cpuLimit}, below ${LEAST_CPUS}: the process will pause at times, and other members may suspect it`,
     )
   }
-  if (maxClients === clientsLimit(machine)) {
+  if (maxClients === clientsLimit(machine) && (!isLoopback(options.host) || maxClients < LEAST_LOCAL_CLIENTS)) {
     advice.push(
       `maxClients is ${maxClients}: the limit of open files, which is ${openFilesLimit}, allows no more (ulimit -n)`,
     )

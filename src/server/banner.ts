@@ -1,13 +1,26 @@
 /** Start lines: the addresses of a new member and a first request, for a person at a terminal. */
 import type { Options } from '../config/index.ts'
 import { formatAddress } from '../lib/address.ts'
-import type { ServerPorts } from './server.ts'
+import type { ProtocolPorts } from '../model/client-ports.ts'
 
 const ALL_ADDRESSES = ['*', '0.0.0.0', '::']
 
-export function startLines(options: Options, ports: ServerPorts, version: string): string {
-  const host = ALL_ADDRESSES.includes(options.host) ? 'localhost' : options.host
-  const http = `${options.httpTls === 'require' ? 'https' : 'http'}://${formatAddress(host, ports.http)}`
+function hostOf({ host }: Options): string {
+  return ALL_ADDRESSES.includes(host) ? 'localhost' : host
+}
+
+/** The HTTP port as a URL for this machine, without a path. */
+export function httpOrigin(options: Options, ports: ProtocolPorts): string {
+  return `${options.httpTls === 'require' ? 'https' : 'http'}://${formatAddress(hostOf(options), ports.http)}`
+}
+
+export function startLines(
+  options: Options,
+  ports: ProtocolPorts & { readonly admin: number },
+  version: string,
+): string {
+  const host = hostOf(options)
+  const http = httpOrigin(options, ports)
   const admin = `http://${formatAddress(host, ports.admin)}`
   const hasUsers = (options.aclFile ?? options.passwordFile ?? options.password) !== null
   const curl = hasUsers ? 'curl -u default' : 'curl'

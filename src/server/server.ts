@@ -23,6 +23,7 @@ import type { Tracing } from '../observability/tracing.ts'
 import { Persistence } from '../persistence/index.ts'
 import { AdminServer, type ProbeResult } from '../protocols/http/index.ts'
 import { GrpcStreams } from '../transport/grpc.ts'
+import { httpOrigin } from './banner.ts'
 import { Gossip } from './gossip-port.ts'
 import { MemberKeys } from './member-keys.ts'
 import { describeProcess, registerMissMetrics, registerNodeMetrics } from './metrics/node.ts'
@@ -230,7 +231,8 @@ export class Server {
     node.start()
     monitor.start()
     top.start()
-    logger.info({ ...ports, advertise: options.advertiseHost, version }, 'listening')
+    const url = `${httpOrigin(options, ports)}/console`
+    logger.info({ ...ports, advertise: options.advertiseHost, version, console: url }, 'listening')
     return server
   }
 

@@ -44,6 +44,8 @@ test('a limit of open files that reduces maxClients is a warning', () => {
     'maxClients is 11: the limit of open files, which is 300, allows no more (ulimit -n)',
   ])
   assert.equal(advice({ openFilesLimit: 1_048_576 }), [])
+  assert.equal(advice({ openFilesLimit: 20_000 }), [])
+  assert.match(advice({ openFilesLimit: 20_000 }, ['--host=*']).join(), 'ulimit')
 })
 
 test('a member that serves any client without a password is a warning', () => {
