@@ -21,7 +21,7 @@ import { errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
 import { isPlainString, valueAsJson } from './json/json-text.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
-import type { Parameter } from './request/parameter.ts'
+import { DATABASE, type Parameter } from './request/parameter.ts'
 import { RequestGuard } from './request/request-guard.ts'
 import { keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
 import { bodyOf, type CheckedRoute, refusalOfHead } from './request/route-check.ts'
@@ -122,7 +122,7 @@ export class Exchange implements Requester {
 
   #useLogin(): void {
     const { grant } = this.#login
-    if (grant === this.#grant) return
+    if (grant === this.#grant && this.#cache?.database === 0) return
     this.#cache = grant.cache.forRequest(this.#timing, this.barrier)
     this.#grant = grant
   }
@@ -139,6 +139,8 @@ export class Exchange implements Requester {
     try {
       if (route.permission !== null && this.path !== this.request.target) {
         this.#query = new Query(this.request.target, route.parameters)
+        const database = this.#query.text(DATABASE.name)
+        if (database !== null) this.#cache = this.cache.select(DATABASE.parse(database))
       }
       const handling = route.handle(this, bodyOf(route, this.request, body))
       if (handling instanceof Promise) handling.catch((error) => this.fail(error))

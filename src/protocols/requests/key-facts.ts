@@ -22,6 +22,8 @@ export interface KeyList {
   readonly cursor: string | null
   /** Whether the user may change any of these keys. */
   readonly mayWrite: boolean
+  /** The number of keys in each database. Empty after a cursor, and unless the user may read all. */
+  readonly databases: readonly number[]
 }
 
 /** Why a key does not exist. */

@@ -7,6 +7,7 @@
 import type { AccessControl, User } from '../../access/index.ts'
 import type {
   Cache,
+  DatabaseSize,
   FlushResult,
   KeyGroup,
   Scan,
@@ -66,6 +67,20 @@ export class UserCache {
     return cache
   }
 
+  /** Returns a copy for another database. Throws `PERMISSION_DENIED`. */
+  select(database: number): UserCache {
+    if (database !== 0) this.#require('select')
+    const cache = new UserCache(this.#cache.select(database), this.#access, this.user, this.#denied)
+    return cache.forRequest(this.#timing, this.#barrier)
+  }
+
+  /** The number of keys in each database. Empty unless the user may read all of them. */
+  async sizes(): Promise<number[]> {
+    if (!this.user.readsAllKeys || !this.user.mayRun('select')) return []
+    const sizes = await promised<readonly DatabaseSize[]>((done) => this.#cache.cluster.sizes(done))
+    return sizes.map(({ keys }) => keys)
+  }
+
   /** The barrier of the request, for its other callbacks. */
   get barrier(): FaultBarrier {
     return this.#barrier
@@ -104,10 +119,7 @@ export class UserCache {
 
   /** Throws `PERMISSION_DENIED` unless the user may take the lease of a key. */
   checkLease(key: Buffer): void {
-    if (!this.user.mayRun('getlease')) {
-      this.#denied('command', 'getlease')
-      throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'getlease'`)
-    }
+    this.#require('getlease')
     if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
     // The request waits while another client has the lease.
     if (this.#timing !== null) this.#timing.isBlocking = true
@@ -162,7 +174,7 @@ export class UserCache {
 
   async explain(key: Buffer): Promise<KeyExplanation> {
     if (!this.user.mayRead(key)) throw this.#refuse(key, 0, key.length)
-    return promised((done) => explainKey(this.#barrier.cache(this.#cache), 0, key, done))
+    return promised((done) => explainKey(this.#barrier.cache(this.#cache), this.database, key, done))
   }
 
   /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
@@ -178,7 +190,7 @@ export class UserCache {
 
   async invalidate(group: KeyGroup): Promise<FlushResult> {
     this.#checkGroup(group)
-    if (!('tags' in group)) takePrefixShare(this.#access, this.user, this.#cache, 0, group)
+    if (!('tags' in group)) takePrefixShare(this.#access, this.user, this.#cache, this.database, group)
     return promised((done) => this.#cache.invalidate(group, done))
   }
 
@@ -196,6 +208,12 @@ export class UserCache {
       const reason = `the user '${this.user.name}' may not write all keys, and any key can have a tag`
       throw new CacheError('PERMISSION_DENIED', reason)
     }
+  }
+
+  #require(command: string): void {
+    if (this.user.mayRun(command)) return
+    this.#denied('command', command)
+    throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run '${command}'`)
   }
 
   #refuse(key: Bytes, start: number, end: number): CacheError {

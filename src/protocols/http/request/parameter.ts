@@ -9,6 +9,7 @@
 import { ACK_MODES, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
 import type { Bytes } from '../../../lib/bytes.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
+import { DATABASES } from '../../../model/stored-key.ts'
 import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../model/tags.ts'
 import { type EntityTags, parseEntityTags } from './entity-tag.ts'
 import { MAX_TTL_MS, parseDurationMs, parseTtlMs, TTL_PATTERN } from './ttl.ts'
@@ -69,6 +70,14 @@ export const BY: Parameter<string> = {
     return text
   },
 }
+
+/** The exchange selects the database itself. */
+export const DATABASE = integerParameter(
+  'database',
+  'The database, as for `SELECT` of Redis. Default: 0. Others need the permission `select`.',
+  0,
+  DATABASES - 1,
+)
 
 /** When a write is acknowledged. */
 export const ACK: Parameter<AckMode> = {

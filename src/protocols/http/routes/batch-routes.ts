@@ -13,7 +13,7 @@ import type { Exchange } from '../exchange.ts'
 import { MAX_KEYS, readKeys } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
-import { ACK, MAX_STALE } from '../request/parameter.ts'
+import { ACK, DATABASE, MAX_STALE } from '../request/parameter.ts'
 import { BODY_ERRORS, CACHE_ERRORS, PAIRS, type Route, type RouteBody, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 export function batchRoutes(parts: RouteParts): Route[] {
@@ -54,7 +54,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
       tag: 'pairs',
       summary: 'Deletes several keys',
       description: 'After an error, some of the keys may have been deleted. Send the request again.',
-      parameters: [ACK],
+      parameters: [DATABASE, ACK],
       body,
       responses: [
         {

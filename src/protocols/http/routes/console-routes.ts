@@ -12,6 +12,7 @@ import type { Exchange } from '../exchange.ts'
 import { HTML_TYPE, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import {
   cursorParameter,
+  DATABASE,
   integerParameter,
   keyParameter,
   LIMIT,
@@ -71,6 +72,7 @@ const LIST_EXAMPLE = {
   isComplete: true,
   cursor: null,
   mayWrite: true,
+  databases: [1, 0],
 }
 
 const EXPLANATION_EXAMPLE = {
@@ -209,7 +211,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       tag: 'console',
       summary: 'Returns keys with their types, for the console',
       description: 'The fields can change with each release. `GET /search` is stable.',
-      parameters: [PREFIX, SUFFIX, LIMIT, cursor],
+      parameters: [DATABASE, PREFIX, SUFFIX, LIMIT, cursor],
       responses: [
         {
           status: 200,
@@ -235,7 +237,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       operationId: 'explain',
       tag: 'keys',
       summary: 'Returns where a key is and what is stored under it, without the value',
-      parameters: [keyParameter(maxKeyBytes)],
+      parameters: [keyParameter(maxKeyBytes), DATABASE],
       responses: [
         {
           status: 200,

@@ -57,6 +57,7 @@ export async function sendKeyList(
     isComplete,
     cursor: hasMore && last !== undefined ? Buffer.from(last.key).toString('base64url') : null,
     mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
+    databases: query.after == null ? await exchange.cache.sizes() : [],
   }
   exchange.send(200, JSON_TYPE, JSON.stringify(list))
 }

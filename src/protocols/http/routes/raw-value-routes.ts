@@ -26,6 +26,7 @@ import {
   ACK,
   CACHE_CONTROL,
   CACHE_TAG,
+  DATABASE,
   IF_MATCH,
   IF_NONE_MATCH,
   KEEP,
@@ -67,7 +68,7 @@ export function textRoutes(parts: RouteParts): Route[] {
     summary,
     description:
       'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
-    parameters: [key, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+    parameters: [key, DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
@@ -116,7 +117,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       summary: 'Returns a value as it was written',
       description:
         'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
-      parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
+      parameters: [key, DATABASE, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
       responses: [
         {
           status: 200,
@@ -149,7 +150,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       permission: 'pexpire',
       operationId: 'patchTtl',
       summary: 'Changes the time to live of a value',
-      parameters: [key, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
+      parameters: [key, DATABASE, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
       responses: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
       handle: (exchange) => expire(exchange),
@@ -160,7 +161,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       permission: 'del',
       operationId: 'deleteValue',
       summary: 'Deletes a key',
-      parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+      parameters: [key, DATABASE, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
       responses: [GONE],
       errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
       handle: (exchange) => remove(exchange),
@@ -191,7 +192,10 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
     if (entry === null) exchange.fail(error ?? KEY_NOT_FOUND)
     else sendEntry(cache, exchange, entry, preconditions)
   }
-  leases.read({ ...lease, database: 0, key, requester: exchange }, exchange.barrier.around(respond))
+  leases.read(
+    { ...lease, database: exchange.cache.database, key, requester: exchange },
+    exchange.barrier.around(respond),
+  )
 }
 
 function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {

@@ -1,4 +1,6 @@
 /** The routes of the console, and `/explain/{key}`. */
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
@@ -43,6 +45,29 @@ test('explain says where a key is and what is stored under it, without counting 
   assert.equal([value?.type, value?.bytes, value?.writer], ['json', 7, 'local'])
   assert.is(`"${value?.version}"`, (await call(port, '/v1/a1')).headers['etag'])
   assert.is((JSON.parse((await call(port, '/explain/none')).text) as KeyExplanation).value, null)
+})
+
+test('a request reaches the database that it names, if its user may select one', async ({ port }) => {
+  const list = async (query: string, options = {}): Promise<KeyList> =>
+    JSON.parse((await call(port, `/console/keys?${query}`, options)).text)
+  await call(port, '/v1/a1?database=2', { method: 'PUT', body: 'two' })
+  assert.is((await call(port, '/v1/a1?database=2')).text, 'two')
+  assert.is((await call(port, '/v1/a1')).text, '{"x":1}')
+  const { keys, databases } = await list('database=2')
+  assert.equal([keys.map(({ key }) => key), databases.slice(0, 3)], [['a1'], [3, 0, 1]])
+  assert.is((await call(port, '/v1/a1?database=16')).status, 400)
+  assert.is((await call(port, '/console/keys?database=2', LOGIN)).status, 403)
+  assert.equal((await list('database=0', LOGIN)).databases, [])
+  assert.is((await call(port, '/delete?database=2', { body: '["a1","a2"]' })).text, '{"deleted":1}')
+  assert.is(JSON.parse((await call(port, '/explain/a1?database=2')).text).value, null)
+  assert.is((await list('')).count, 3)
+})
+
+test('the database of a request does not apply to the next one on its connection', async ({ port }) => {
+  const socket = connect(port, '127.0.0.1')
+  socket.write('GET /v1/a2?database=2 HTTP/1.1\r\nHost: localhost\r\n\r\n')
+  socket.write('GET /v1/a2 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
+  assert.equal((await text(socket)).match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 404', 'HTTP/1.1 200'])
 })
 
 test('users see only the keys that they may read', async ({ port }) => {
