@@ -5,7 +5,7 @@
 
 import { ProtocolError } from '../client/index.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
-import { clientCommand, type Session, type Shell, withClient } from './session.ts'
+import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import { table } from './table.ts'
 
 /** The fields of the report that this command uses. */
@@ -76,7 +76,7 @@ export function addClusterCommand(shell: Shell): void {
     .option('--ranges', 'with --json: include the slot ranges of each member')
     .action(withClient<{ readonly ranges?: true }>(shell, cluster))
 
-  clientCommand(
+  databaseCommand(
     shell,
     'explain <key>',
     'print where a key is, or why it is gone; exit code 1 if it does not exist',

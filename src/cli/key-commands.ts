@@ -5,6 +5,7 @@
  */
 import { buffer } from 'node:stream/consumers'
 import type { Value } from '../client/index.ts'
+import { isWrongType, readCollection } from './collection-json.ts'
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { lookUp } from './foreign-server.ts'
 import { toJsonBytes } from './json-bytes.ts'
@@ -14,7 +15,7 @@ import {
   type AckOptions,
   acknowledged,
   ackOption,
-  clientCommand,
+  databaseCommand,
   type Session,
   type Shell,
   withClient,
@@ -60,11 +61,15 @@ const TAB = Buffer.from('\t')
 const NEW_LINE = Buffer.from('\n')
 
 export function addKeyCommands(shell: Shell): void {
-  clientCommand(shell, 'get <keys...>', 'print the values of keys; exit code 1 if one does not exist')
+  databaseCommand(
+    shell,
+    'get <keys...>',
+    'print the values of keys, collections as JSON; exit code 1 if one does not exist',
+  )
     .option('--raw', RAW)
     .action(withClient<GetOptions>(shell, getAll))
 
-  clientCommand(shell, 'set <key> [value]', 'set the value of a key; prints nothing')
+  databaseCommand(shell, 'set <key> [value]', 'set the value of a key; prints nothing')
     .option('--ttl <duration>', TTL, readDuration)
     .option('--tags <tags...>', 'tags for `invalidate`')
     .option(
@@ -78,12 +83,12 @@ export function addKeyCommands(shell: Shell): void {
     .addOption(ackOption())
     .action(withClient<SetOptions>(shell, set, acknowledged))
 
-  clientCommand(shell, 'delete [keys...]', 'delete keys; exit code 1 if none existed')
+  databaseCommand(shell, 'delete [keys...]', 'delete keys; exit code 1 if none existed')
     .option('--key <key>', 'delete one key; exit code 0 even if it did not exist')
     .addOption(ackOption())
     .action(withClient<DeleteOptions>(shell, remove, acknowledged))
 
-  clientCommand(shell, 'incr <key>', 'add a number to the value of a key, and print the sum')
+  databaseCommand(shell, 'incr <key>', 'add a number to the value of a key, and print the sum')
     .option(
       '--by <n>',
       'the number to add; it can be negative',
@@ -94,15 +99,15 @@ export function addKeyCommands(shell: Shell): void {
     .addOption(ackOption())
     .action(withClient<IncrementOptions>(shell, increment, acknowledged))
 
-  clientCommand(shell, 'ttl <key>', 'print the remaining time to live, such as 4500ms, or none').action(
+  databaseCommand(shell, 'ttl <key>', 'print the remaining time to live, such as 4500ms, or none').action(
     withClient(shell, ttl),
   )
 
-  clientCommand(shell, 'expire <key> <duration>', 'change the time to live of a key; `none` removes it')
+  databaseCommand(shell, 'expire <key> <duration>', 'change the time to live of a key; `none` removes it')
     .addOption(ackOption())
     .action(withClient<AckOptions>(shell, expire, acknowledged))
 
-  clientCommand(shell, 'search', 'print keys by prefix and suffix, sorted')
+  databaseCommand(shell, 'search', 'print keys by prefix and suffix, sorted')
     .option('--prefix <text>', 'prefix of the keys')
     .option('--suffix <text>', 'suffix of the keys')
     .option('--limit <n>', 'maximum number of keys', wholeNumber(0, Number.MAX_SAFE_INTEGER))
@@ -115,7 +120,7 @@ export function addKeyCommands(shell: Shell): void {
       }),
     )
 
-  clientCommand(
+  databaseCommand(
     shell,
     'keys [pattern]',
     'print all keys, or those that match a pattern such as user:*, unsorted',
@@ -126,7 +131,7 @@ export function addKeyCommands(shell: Shell): void {
     }),
   )
 
-  clientCommand(shell, 'store', 'same as set, with --key and --value')
+  databaseCommand(shell, 'store', 'same as set, with --key and --value', { hidden: true })
     .requiredOption('--key <key>', 'the key')
     .requiredOption('--value <value>', 'the value')
     .action(
@@ -136,7 +141,7 @@ export function addKeyCommands(shell: Shell): void {
       }),
     )
 
-  clientCommand(shell, 'read', 'same as get, with --key')
+  databaseCommand(shell, 'read', 'same as get, with --key', { hidden: true })
     .requiredOption('--key <key>', 'the key')
     .option('--raw', RAW)
     .action(withClient<ReadOptions>(shell, (session) => get(session, session.options.key)))
@@ -149,9 +154,24 @@ async function getAll(session: Session<GetOptions>): Promise<ExitCode> {
 }
 
 async function get(session: Session<GetOptions>, key: string): Promise<ExitCode> {
-  const { client, terminal, options } = session
-  if (session.json) return getJson(session, key)
-  const value = await client.get(key)
+  const { client } = session
+  try {
+    return await (session.json ? getJson(session, key) : printValue(session, key, await client.get(key)))
+  } catch (error) {
+    const collection = isWrongType(error) ? await readCollection(client, key) : null
+    if (collection === null) throw error
+    if (!session.json) return printValue(session, key, Buffer.from(JSON.stringify(collection.value)))
+    const ttlMs = await client.ttl(key)
+    await session.terminal.writeJson({ key, found: true, ...collection, ...(Number.isFinite(ttlMs) ? { ttlMs } : {}) })
+    return EXIT.ok
+  }
+}
+
+async function printValue(
+  { terminal, options }: Session<GetOptions>,
+  key: string,
+  value: Buffer | null,
+): Promise<ExitCode> {
   if (value === null) terminal.say(`ERROR: no key \`${key}\` found`)
   else await terminal.write(options.raw ? value : Buffer.concat([value, NEW_LINE]))
   return value === null ? EXIT.negative : EXIT.ok

@@ -7,7 +7,7 @@ import { Command, CommanderError } from 'commander'
 import packageJson from '../../package.json' with { type: 'json' }
 import { addBenchCommand } from './bench-command.ts'
 import { addClusterCommand } from './cluster-command.ts'
-import { EXIT, type ExitCode, errorCodeOf, exitCodeOf } from './exit-code.ts'
+import { EXIT, type ExitCode, errorCodeOf, exitCodeOf, UsageError } from './exit-code.ts'
 import { addKeyCommands } from './key-commands.ts'
 import { addServerCommands } from './server-commands.ts'
 import type { Shell } from './session.ts'
@@ -59,6 +59,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   addTransferCommands(shell)
   addBenchCommand(shell)
   try {
+    refuseHostOption(program, argv)
     if (argv.length === 0) await terminal.write(FIRST_STEPS)
     else await program.parseAsync([...argv], { from: 'user' })
     return shell.exitCode
@@ -68,6 +69,14 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     if (!(error instanceof CommanderError)) complain(terminal, error as Error, argv.includes('--json'))
     return code
   }
+}
+
+/** In `redis-cli`, `-h` names the host. Here it would print the help, with exit code 0. */
+function refuseHostOption(program: Command, argv: readonly string[]): void {
+  const at = argv.findIndex((word) => word === '-h' || word === '--')
+  const next = argv[at] === '-h' ? argv[at + 1] : undefined
+  if (next === undefined || next.startsWith('-') || program.commands.some((command) => command.name() === next)) return
+  throw new UsageError(`-h prints the help. Give the server after the command: jackdaw get -a ${next}:6379 KEY`)
 }
 
 function complain(terminal: Terminal, error: Error, json: boolean): void {

@@ -1,6 +1,6 @@
 /** Commands for servers: `start`, `ping`, `stats` and `flush`. */
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
-import { clientCommand, type Session, type Shell, withClient } from './session.ts'
+import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import type { Terminal } from './terminal.ts'
 
 interface InvalidateOptions {
@@ -19,10 +19,10 @@ export function addServerCommands(shell: Shell): void {
 
   clientCommand(shell, 'ping', 'check whether a server responds').action(withClient(shell, ping))
   clientCommand(shell, 'stats', 'print information and statistics of one member').action(withClient(shell, stats))
-  clientCommand(shell, 'flush', 'delete all keys; asks for confirmation in a terminal')
+  clientCommand(shell, 'flush', 'delete all keys of all databases; asks for confirmation in a terminal')
     .option('-y, --yes', 'do not ask for confirmation')
     .action(withClient<{ readonly yes?: true }>(shell, flush))
-  clientCommand(shell, 'invalidate', 'delete all keys with a prefix or a tag')
+  databaseCommand(shell, 'invalidate', 'delete all keys with a prefix or a tag')
     .argument('[prefix]')
     .option('--tags <tags...>', 'the keys with any of these tags, instead of a prefix')
     .option('--dry-run', 'only print the number of keys')

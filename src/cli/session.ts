@@ -3,7 +3,7 @@
  * the exit code.
  */
 import { readFileSync } from 'node:fs'
-import { type Command, Option } from 'commander'
+import { type Command, type CommandOptions, Option } from 'commander'
 import {
   type Acknowledgement,
   type ClientOptions,
@@ -12,7 +12,7 @@ import {
   type TlsOptions,
 } from '../client/index.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
-import { readDuration } from './number-argument.ts'
+import { readDuration, wholeNumber } from './number-argument.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface Session<Options> {
@@ -37,6 +37,7 @@ interface CommonOptions {
   readonly certKey?: string
   readonly sni?: string
   readonly timeout: number
+  readonly database?: number
   readonly json?: true
 }
 
@@ -48,12 +49,14 @@ export interface Shell {
 }
 
 const DEFAULT_TIMEOUT_MS = 5000
+/** The limit of the client. A Redis server can have more databases than Jackdaw. */
+const MAX_DATABASE = 65_535
 
 /** Adds a command with the shared options. `name` contains the arguments in commander's syntax. */
-export function clientCommand(shell: Shell, name: string, summary: string): Command {
+export function clientCommand(shell: Shell, name: string, summary: string, options: CommandOptions = {}): Command {
   return (
     shell.program
-      .command(name)
+      .command(name, options)
       .description(summary)
       .addOption(
         new Option(
@@ -80,6 +83,15 @@ export function clientCommand(shell: Shell, name: string, summary: string): Comm
           .default(DEFAULT_TIMEOUT_MS, '5s'),
       )
       .option('--json', 'print JSON')
+  )
+}
+
+/** Same as `clientCommand` for a command that works on one database. */
+export function databaseCommand(...parameters: Parameters<typeof clientCommand>): Command {
+  return clientCommand(...parameters).option(
+    '-n, --database <n>',
+    'number of the database (default: 0)',
+    wholeNumber(0, MAX_DATABASE),
   )
 }
 
@@ -112,7 +124,7 @@ export function withClient<Options>(
   return async (...parameters) => {
     const command = parameters.at(-1) as Command
     const common = command.opts<CommonOptions>()
-    const { address, timeout, json = false } = common
+    const { address, timeout, database = 0, json = false } = common
     const options = command.opts() as Options
     const credentials = credentialsOf(common)
     const tls = tlsOf(common)
@@ -125,6 +137,7 @@ export function withClient<Options>(
         ...auth,
         ...tls,
         requestTimeoutMs: timeout,
+        database,
         ...own(options),
         ...changes,
       })

@@ -185,7 +185,11 @@ export class ReplyDecoder {
         this.#beginArray(readLength(rest), true)
         break
       default:
-        throw new ProtocolError('the server sent an invalid RESP2 reply')
+        throw new ProtocolError(
+          line.toString('latin1', 0, 5) === 'HTTP/'
+            ? 'this port speaks HTTP: use the port for Redis clients, 6379 by default'
+            : 'the server sent an invalid RESP2 reply',
+        )
     }
   }
 

@@ -2,6 +2,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Entries, memory, ScriptedServer } from '../../client/scripted-server.ts'
+import { call } from '../../support/http-client.ts'
+import { kill, startLoneMember } from '../../support/lone-member.ts'
+import { RawClient } from '../../support/raw-resp.ts'
 import { jackdaw } from './command-line.ts'
 
 const test = suite('cli: key commands')
@@ -60,5 +63,25 @@ test('set writes only if the key still has the version that get printed', () =>
     assert.equal(await cli(`set k 3 --if-version ${version}`), [1, '', '`k` has another version\n'])
     assert.is((await cli(`set k 3 --if-version ${version} --if-absent`))[0], 2)
   }))
+
+test('get prints the collections of any database as HTTP does, and wrong addresses get a hint', async () => {
+  const member = await startLoneMember()
+  const { resp, http } = member.ports
+  const redis = await RawClient.connect({ host: '127.0.0.1', port: resp })
+  const cli = (args: string, port = resp) => jackdaw(args.split(' '), { addresses: `127.0.0.1:${port}` })
+  try {
+    const writes = ['RPUSH l b a', 'SADD s a', 'HSET h f v', 'ZADD z 1.5 a -inf b', 'XADD x 1-1 f v', 'SET t text']
+    for (const line of ['SELECT 2', ...writes]) await redis.ask(...line.split(' '))
+    let expected = ''
+    for (const key of 'lshzxt') expected += `${(await call(http, `/v1/${key}?database=2`)).text}\n`
+    assert.is((await cli('get -n 2 l s h z x t')).stdout, expected)
+    assert.is((await cli('get l -n 2 --json')).stdout, '{"key":"l","found":true,"value":["b","a"],"kind":"list"}\n')
+    assert.match((await cli('get l', http)).stderr, 'this port speaks HTTP')
+    assert.match((await cli('-h cache get l')).stderr, '-a cache:6379')
+  } finally {
+    redis.close()
+    await kill(member)
+  }
+})
 
 test.run()
