@@ -38,11 +38,16 @@ export async function getJson<T>(path: string, timeoutMs: number = TIMEOUT_MS): 
   return response.json() as Promise<T>
 }
 
+/** The address of a view in this page: `#keys/user:`, or `#keys:2/user:` for database 2. */
+export function viewLink(view: string, database: number, argument: string = ''): string {
+  return `#${view}${database === 0 ? '' : `:${database}`}${argument === '' ? '' : `/${encodeURIComponent(argument)}`}`
+}
+
 /**
- * The path of a key below `route`. Throws `ApiError` if the request would reach another route: a
- * browser sends `/explain/..` as `/`, which returns all entries.
+ * The path and the query of a key below `route`. Throws `ApiError` if the request would reach
+ * another route: a browser sends `/explain/..` as `/`, which returns all entries.
  */
-export function keyPath(route: '/explain' | '/v1', key: string): string {
+export function keyPath(route: '/explain' | '/v1', database: number, key: string): string {
   const path = `${route}/${encodeURIComponent(key)}`
   if (key === '.' || key === '..' || path === '/v1/ping' || path === '/v1/readiness') {
     throw new ApiError(
@@ -50,7 +55,7 @@ export function keyPath(route: '/explain' | '/v1', key: string): string {
       `The console cannot read this key, because ${path} is another route. Use redis-cli or the command jackdaw.`,
     )
   }
-  return path
+  return `${path}?database=${database}`
 }
 
 function messageOf(body: unknown): string | null {

@@ -11,13 +11,14 @@ const MANY = 1000
 const EXAMPLES = 5
 
 interface DeleteAllProps {
+  readonly database: number
   readonly prefix: string
   /** The first keys and their number. */
   readonly found: KeyList
   readonly onDeleted: () => void
 }
 
-export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Element {
+export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const [typed, setTyped] = useState('')
   /** `null`: it has not begun. */
@@ -35,9 +36,9 @@ export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Ele
       let sum = 0
       do {
         const parameters = new URLSearchParams({ prefix, limit: PART, ...(cursor === null ? {} : { cursor }) })
-        const part: KeyList = await getJson<KeyList>(`/console/keys?${parameters}`)
+        const part: KeyList = await getJson<KeyList>(`/console/keys?database=${database}&${parameters}`)
         const body = JSON.stringify(part.keys.map(({ key }) => key))
-        const answer = await request('/delete', {
+        const answer = await request(`/delete?database=${database}`, {
           method: 'POST',
           body,
           headers: { 'content-type': 'application/json' },
@@ -66,7 +67,7 @@ export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Ele
       <dialog ref={dialog} aria-label="Delete all of these keys?">
         <h2>Delete {total}?</h2>
         <p>
-          All keys that start with <code>{prefix}</code>, on all members. This cannot be undone.
+          All keys of database {database} that start with <code>{prefix}</code>, on all members. This cannot be undone.
         </p>
         <ul class="mono examples">
           {keys.slice(0, EXAMPLES).map(({ key }) => (

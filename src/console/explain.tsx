@@ -4,10 +4,10 @@ import { useState } from 'preact/hooks'
 import { clock, whole } from '../lib/format.ts'
 import { MISS_REASONS, type MissReason } from '../model/removal-reason.ts'
 import type { KeyExplanation } from '../protocols/requests/key-facts.ts'
-import { getJson, keyPath } from './api.ts'
+import { getJson, keyPath, viewLink } from './api.ts'
 import type { History } from './history.ts'
 import { absenceIcon, Facts } from './key-panel.tsx'
-import { Icon, type MemberNumbers, Panel } from './parts.tsx'
+import { DatabaseChoice, Icon, type MemberNumbers, Panel } from './parts.tsx'
 import { usePolling } from './polling.ts'
 import { shareColumn, Table } from './table.tsx'
 
@@ -35,18 +35,19 @@ const ADVICE: Readonly<Record<MissReason, string>> = {
 }
 
 interface Props {
+  readonly database: number
   /** The key. Empty if none was entered. */
   readonly name: string
   readonly numbers: MemberNumbers
 }
 
-export function ExplainView({ name, numbers, history }: Props & { readonly history: History }): JSX.Element {
+export function ExplainView({ database, name, numbers, history }: Props & { readonly history: History }): JSX.Element {
   const [typed, setTyped] = useState({ after: name, text: name })
   const text = typed.after === name ? typed.text : name
   const submit = (event: Event): void => {
     event.preventDefault()
     setTyped({ after: text, text })
-    location.assign(`#explain/${encodeURIComponent(text)}`)
+    location.assign(viewLink('explain', database, text))
   }
   return (
     <div class="why">
@@ -63,6 +64,7 @@ export function ExplainView({ name, numbers, history }: Props & { readonly histo
             autocapitalize="off"
             onInput={(event) => setTyped({ after: name, text: event.currentTarget.value })}
           />
+          <DatabaseChoice value={database} onChange={(next) => location.assign(viewLink('explain', next, text))} />
           <button type="submit" class="btn main">
             Explain
           </button>
@@ -74,7 +76,7 @@ export function ExplainView({ name, numbers, history }: Props & { readonly histo
               <p class="dim">Enter a key to see which members hold it, or when and why it was removed.</p>
             </div>
           ) : (
-            <Explanation key={name} name={name} numbers={numbers} />
+            <Explanation key={`${database} ${name}`} database={database} name={name} numbers={numbers} />
           )}
         </section>
       </div>
@@ -83,12 +85,12 @@ export function ExplainView({ name, numbers, history }: Props & { readonly histo
   )
 }
 
-function Explanation({ name, numbers }: Props): JSX.Element {
+function Explanation({ database, name, numbers }: Props): JSX.Element {
   const {
     value: facts,
     error,
     heardMs,
-  } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', name)), INTERVAL_MS)
+  } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', database, name)), INTERVAL_MS)
   if (error !== null)
     return (
       <p class="empty bad" role="alert">
@@ -106,13 +108,17 @@ function Explanation({ name, numbers }: Props): JSX.Element {
           {absence?.reason != null && `${REASON_NAMES[absence.reason]} at ${clock(absence.ms)} UTC.`}
         </h2>
         <p>
-          {absence === null ? <a href={`#keys/${encodeURIComponent(name)}`}>Show it in Keys</a> : absence.text}{' '}
+          {absence === null ? <a href={viewLink('keys', database, name)}>Show it in Keys</a> : absence.text}{' '}
           {absence?.reason === 'evicted' && <a href="#top">See memory by prefix</a>}
         </p>
       </div>
       <Facts facts={facts} heardMs={heardMs} numbers={numbers} />
       <p class="term">
-        In a terminal: <code>jackdaw explain {/^\w[\w:./-]*$/.test(name) ? name : 'KEY'}</code>
+        In a terminal:{' '}
+        <code>
+          jackdaw explain {database === 0 ? '' : `-n ${database} `}
+          {/^\w[\w:./-]*$/.test(name) ? name : 'KEY'}
+        </code>
       </p>
     </>
   )

@@ -1,6 +1,6 @@
 /**
  * JSON for display and editing. Numbers stay as they were written, and members in their order.
- * `JSON.parse` would round an ID such as 12345678901234567890. Both functions need valid JSON.
+ * `JSON.parse` would round an ID such as 12345678901234567890. The input must be valid JSON.
  */
 
 const SCALAR = /"(?:[^"\\]|\\.)*"|[^\s,:[\]{}]+/g
@@ -11,6 +11,20 @@ export type SourceTree = string | readonly SourceTree[] | { readonly [name: stri
 
 export function sourceTree(json: string): SourceTree {
   return JSON.parse(json.replace(SCALAR, (scalar) => JSON.stringify(scalar)))
+}
+
+/**
+ * The complete members in the beginning of an array or object, as JSON. `null` if there is none.
+ */
+export function firstMembers(start: string): string | null {
+  let depth = 0
+  let end = 0
+  for (const { 0: token, index } of start.matchAll(/"(?:[^"\\]|\\.)*"?|[,[\]{}]/g)) {
+    if (token === '[' || token === '{') depth++
+    else if (token === ']' || token === '}') depth--
+    else if (token === ',' && depth === 1) end = index
+  }
+  return end === 0 ? null : start.slice(0, end) + (start.trimStart().startsWith('[') ? ']' : '}')
 }
 
 /** Changes only white space. */

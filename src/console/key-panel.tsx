@@ -20,6 +20,7 @@ interface Loaded {
 }
 
 interface KeyPanelProps {
+  readonly database: number
   readonly name: string | null
   readonly numbers: MemberNumbers
   readonly mayWrite: boolean
@@ -27,29 +28,35 @@ interface KeyPanelProps {
   readonly onDeleted: () => void
 }
 
-export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPanelProps): JSX.Element {
+export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted }: KeyPanelProps): JSX.Element {
   const [loaded, setLoaded] = useState<Loaded | null>(null)
   const [message, setMessage] = useState('')
   const [draft, setDraft] = useState<string | null>(null)
   const latest = useRef(name)
   latest.current = name
 
-  const load = useCallback(async (wanted: string): Promise<void> => {
-    let result: Loaded | null = null
-    let failure = ''
-    try {
-      const facts = await getJson<KeyExplanation>(keyPath('/explain', wanted))
-      // The facts are shown even if the value cannot be read.
-      result = { name: wanted, facts, heardMs: Date.now(), value: null }
-      if (facts.value !== null)
-        result = { ...result, value: await readStart(await request(keyPath('/v1', wanted)), facts.value.type) }
-    } catch (error) {
-      failure = (error as ApiError).message
-    }
-    if (latest.current !== wanted) return
-    setLoaded(result)
-    setMessage(failure)
-  }, [])
+  const load = useCallback(
+    async (wanted: string): Promise<void> => {
+      let result: Loaded | null = null
+      let failure = ''
+      try {
+        const facts = await getJson<KeyExplanation>(keyPath('/explain', database, wanted))
+        // The facts are shown even if the value cannot be read.
+        result = { name: wanted, facts, heardMs: Date.now(), value: null }
+        if (facts.value !== null)
+          result = {
+            ...result,
+            value: await readStart(await request(keyPath('/v1', database, wanted)), facts.value.type),
+          }
+      } catch (error) {
+        failure = (error as ApiError).message
+      }
+      if (latest.current !== wanted) return
+      setLoaded(result)
+      setMessage(failure)
+    },
+    [database],
+  )
 
   useEffect(() => {
     setMessage('')
@@ -68,7 +75,7 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
   /** Sends a change. Shows the error if it is refused. */
   const change = async (options: RequestInit, query: string, done: () => void): Promise<void> => {
     try {
-      await request(keyPath('/v1', name) + query, {
+      await request(keyPath('/v1', database, name) + query, {
         ...options,
         headers: { 'if-match': shown?.value?.tag ?? '*', ...options.headers },
       })
@@ -123,7 +130,7 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
       {shown?.value != null && (
         <div class="value">
           {draft === null ? (
-            <ValueView value={shown.value} name={name} />
+            <ValueView value={shown.value} database={database} name={name} />
           ) : (
             <textarea
               class="field"
@@ -166,7 +173,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
       }
       void change(
         { method: 'PUT', body: draft, headers },
-        left == null ? '' : `?ttl=${Math.max(1, Math.round(heardMs + left - Date.now()))}ms`,
+        left == null ? '' : `&ttl=${Math.max(1, Math.round(heardMs + left - Date.now()))}ms`,
         reload,
       )
     }
@@ -228,7 +235,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
           method="dialog"
           onSubmit={(event) => {
             const ttl = String(new FormData(event.currentTarget).get('ttl')).trim()
-            void change({ method: 'PATCH' }, `?ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`, reload)
+            void change({ method: 'PATCH' }, `&ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`, reload)
           }}
         >
           <h2>Set TTL</h2>

@@ -2,12 +2,13 @@
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { span, whole } from '../lib/format.ts'
+import { countOf, listOf } from '../lib/words.ts'
 import type { KeyList } from '../protocols/requests/key-facts.ts'
-import { type ApiError, getJson } from './api.ts'
+import { type ApiError, getJson, viewLink } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
 import { useShortcuts } from './help.tsx'
 import { KeyPanel } from './key-panel.tsx'
-import { type MemberNumbers, Switch } from './parts.tsx'
+import { DatabaseChoice, type MemberNumbers, Switch } from './parts.tsx'
 import { TYPE_NAMES } from './value.tsx'
 
 /** Typing pauses of this length start a search. */
@@ -29,13 +30,16 @@ const NOTHING: Found = {
   isComplete: false,
   cursor: null,
   mayWrite: false,
+  databases: [],
 }
 
 /** `argument` is the text to search for at first. */
 export function KeysView({
+  database,
   argument,
   numbers,
 }: {
+  readonly database: number
   readonly argument: string
   readonly numbers: MemberNumbers
 }): JSX.Element {
@@ -50,23 +54,34 @@ export function KeysView({
 
   useEffect(() => setText(argument), [argument])
 
-  const load = useCallback(async (wanted: string, by: Match, earlier: KeyList | null): Promise<void> => {
-    const number = ++search.current
-    const parameters = new URLSearchParams({
-      [by]: wanted,
-      ...(earlier?.cursor == null ? {} : { cursor: earlier.cursor }),
-    })
-    try {
-      const part = await getJson<KeyList>(`/console/keys?${parameters}`)
-      // Responses can overtake each other.
-      if (number !== search.current) return
-      const before = earlier?.keys ?? []
-      setFound({ ...part, text: wanted, match: by, keys: [...before, ...part.keys], count: before.length + part.count })
-      setError(null)
-    } catch (failure) {
-      if (number === search.current) setError((failure as ApiError).message)
-    }
-  }, [])
+  const load = useCallback(
+    async (wanted: string, by: Match, earlier: KeyList | null): Promise<void> => {
+      const number = ++search.current
+      const parameters = new URLSearchParams({
+        database: String(database),
+        [by]: wanted,
+        ...(earlier?.cursor == null ? {} : { cursor: earlier.cursor }),
+      })
+      try {
+        const part = await getJson<KeyList>(`/console/keys?${parameters}`)
+        // Responses can overtake each other.
+        if (number !== search.current) return
+        const before = earlier?.keys ?? []
+        setFound({
+          ...part,
+          databases: (earlier ?? part).databases,
+          text: wanted,
+          match: by,
+          keys: [...before, ...part.keys],
+          count: before.length + part.count,
+        })
+        setError(null)
+      } catch (failure) {
+        if (number === search.current) setError((failure as ApiError).message)
+      }
+    },
+    [database],
+  )
 
   useEffect(() => {
     const timer = setTimeout(() => void load(text, match, null), text === '' ? 0 : PAUSE_MS)
@@ -105,11 +120,28 @@ export function KeysView({
   }
   const isCurrent = error === null && found.text === text && found.match === match
   const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
+  const others = [...found.databases.entries()].filter(([number, keys]) => number !== database && keys > 0)
   return (
     <>
       <h1 class="sr">Keys</h1>
       <div class={`keys ${isOpen ? 'open' : ''}`}>
         <section class="panel" aria-label="Search">
+          <div class="find databases">
+            <DatabaseChoice
+              value={database}
+              sizes={found.databases}
+              onChange={(next) => location.assign(viewLink('keys', next, text))}
+            />
+            {others.length > 0 && (
+              <span class="dim">
+                {countOf(
+                  others.reduce((sum, [, keys]) => sum + keys, 0),
+                  'more key',
+                )}{' '}
+                in {others.length === 1 ? 'database' : 'databases'} {listOf(others.map(([number]) => String(number)))}
+              </span>
+            )}
+          </div>
           <div class="find">
             <input
               class="field mono"
@@ -149,7 +181,7 @@ export function KeysView({
               )}
             </p>
             {isCurrent && found.mayWrite && text !== '' && match === 'prefix' && found.count > 0 && (
-              <DeleteAll prefix={text} found={found} onDeleted={deleted} />
+              <DeleteAll database={database} prefix={text} found={found} onDeleted={deleted} />
             )}
           </div>
           {isCurrent && text !== '' && found.isComplete && !found.keys.some(({ key }) => key === text) && (
@@ -181,6 +213,7 @@ export function KeysView({
           )}
         </section>
         <KeyPanel
+          database={database}
           name={selected}
           numbers={numbers}
           mayWrite={found.mayWrite}

@@ -7,13 +7,13 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { clock } from '../lib/format.ts'
 import { durationOf } from '../lib/words.ts'
 import type { Overview } from '../observability/overview/overview-types.ts'
-import { type ApiError, getJson } from './api.ts'
+import { type ApiError, getJson, viewLink } from './api.ts'
 import { ExplainView } from './explain.tsx'
 import { Help, useShortcuts } from './help.tsx'
 import { History } from './history.ts'
 import { KeysView } from './keys.tsx'
 import { OverviewView } from './overview.tsx'
-import { Icon, MemberNumbers } from './parts.tsx'
+import { DATABASES, Icon, MemberNumbers } from './parts.tsx'
 import { usePolling } from './polling.ts'
 import { nextTheme, useTheme } from './theme.ts'
 import { TopView } from './top.tsx'
@@ -25,10 +25,14 @@ const TIMEOUT_MS = 4000
 const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explain' } as const
 type View = keyof typeof VIEWS
 
-/** The view and its argument in the address: `#keys/user:`. */
-function addressed(): { readonly view: View; readonly argument: string } {
-  const [name = '', ...rest] = location.hash.slice(1).split('/')
-  return { view: Object.hasOwn(VIEWS, name) ? (name as View) : 'overview', argument: decoded(rest.join('/')) }
+/** Reads the result of `viewLink`. */
+function addressed(): { readonly view: View; readonly database: number; readonly argument: string } {
+  const [, name = '', digits = '0', rest = ''] = /^#(\w*)(?::(\d+))?\/?(.*)/s.exec(location.hash) ?? []
+  return {
+    view: Object.hasOwn(VIEWS, name) ? (name as View) : 'overview',
+    database: Number(digits) < DATABASES ? Number(digits) : 0,
+    argument: decoded(rest),
+  }
 }
 
 /** An address that was typed by hand can contain a `%` that encodes nothing. */
@@ -52,7 +56,7 @@ function Console(): JSX.Element {
   }
   const { value: overview, error, heardMs } = usePolling(load, INTERVAL_MS)
   const numbers = new MemberNumbers(overview?.members.map(({ name }) => name) ?? [])
-  const [{ view, argument }, setAddress] = useState(addressed)
+  const [{ view, database, argument }, setAddress] = useState(addressed)
   const [byMember, setByMember] = useState(false)
   const [theme, setTheme] = useTheme()
   const help = useRef<HTMLDialogElement>(null)
@@ -61,18 +65,19 @@ function Console(): JSX.Element {
     addEventListener('hashchange', changed)
     return () => removeEventListener('hashchange', changed)
   }, [])
+  const show = (next: View): void => location.assign(viewLink(next, database))
   useShortcuts({
     '/': (event) => {
       event.preventDefault()
       const focus = (): void => document.querySelector<HTMLElement>('main input')?.focus()
       if (view === 'keys' || view === 'explain') return focus()
       addEventListener('hashchange', () => requestAnimationFrame(focus), { once: true })
-      location.assign('#keys')
+      show('keys')
     },
-    1: () => location.assign('#overview'),
-    2: () => location.assign('#keys'),
-    3: () => location.assign('#top'),
-    4: () => location.assign('#explain'),
+    1: () => show('overview'),
+    2: () => show('keys'),
+    3: () => show('top'),
+    4: () => show('explain'),
     m: () => setByMember((value) => !value),
     t: () => setTheme(nextTheme(theme)),
     '?': () => help.current?.showModal(),
@@ -86,7 +91,7 @@ function Console(): JSX.Element {
         <div class="brand">jackdaw</div>
         <nav class="tabs" aria-label="Views">
           {Object.entries(VIEWS).map(([name, title]) => (
-            <a key={name} href={`#${name}`} aria-current={name === view ? 'page' : undefined}>
+            <a key={name} href={viewLink(name, database)} aria-current={name === view ? 'page' : undefined}>
               {title}
             </a>
           ))}
@@ -127,11 +132,11 @@ function Console(): JSX.Element {
         {overview === null && error === null ? (
           <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
-          <KeysView argument={argument} numbers={numbers} />
+          <KeysView key={database} database={database} argument={argument} numbers={numbers} />
         ) : view === 'top' ? (
           <TopView numbers={numbers} />
         ) : view === 'explain' ? (
-          <ExplainView name={argument} numbers={numbers} history={history} />
+          <ExplainView database={database} name={argument} numbers={numbers} history={history} />
         ) : (
           overview !== null && (
             <OverviewView

@@ -217,6 +217,13 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
   const dialog = useRef<HTMLDialogElement>(null)
   const hasReplicas = members.length > 1
   const unserved = groups.filter(({ primary }) => primary === null).reduce((sum, { slots }) => sum + slots, 0)
+  // The marks of all rows shrink alike, so that the longest row fits.
+  const columns = Math.max(
+    1,
+    ...members.map(({ name }) =>
+      groups.reduce((sum, group) => sum + (group.primary === name ? marksOf(group.slots) : 0), 0),
+    ),
+  )
   return (
     <Panel title="Slots by primary" note={`one mark is ${SLOTS_PER_MARK} of 16,384 slots`}>
       <div class="pad">
@@ -230,7 +237,11 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
             return (
               <div class="slot-row" key={name}>
                 <MemberName name={name} numbers={numbers} />
-                <div class="cells" aria-hidden="true">
+                <div
+                  class="cells"
+                  aria-hidden="true"
+                  style={{ gridTemplateColumns: `repeat(${columns}, minmax(0, 5px))` }}
+                >
                   {own.map((group) => (
                     <Marks key={group.replicas.join()} group={group} numbers={numbers} hasReplicas={hasReplicas} />
                   ))}
@@ -272,6 +283,10 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
   )
 }
 
+function marksOf(slots: number): number {
+  return Math.max(1, Math.round(slots / SLOTS_PER_MARK))
+}
+
 interface MarksProps {
   readonly group: SlotGroup
   readonly numbers: MemberNumbers
@@ -284,7 +299,7 @@ function Marks({ group: { primary, replicas, slots }, numbers, hasReplicas }: Ma
   const title = `${countOf(slots, 'slot')}: primary ${primary}${hasReplicas ? `, ${isBare ? 'no replica' : `replica ${replicas.join(', ')}`}` : ''}`
   return (
     <>
-      {Array.from({ length: Math.max(1, Math.round(slots / SLOTS_PER_MARK)) }, (_, i) => (
+      {Array.from({ length: marksOf(slots) }, (_, i) => (
         <i key={i} title={title} class={isBare ? 'bare' : ''}>
           <b class={colourOf(primary ?? '')} />
           {replicas.map((name) => (

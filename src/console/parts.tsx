@@ -1,5 +1,9 @@
 /** Small parts that several views use. */
 import type { ComponentChildren, JSX } from 'preact'
+import { countOf } from '../lib/words.ts'
+
+/** As in `model/stored-key.ts`, which needs Node.js. */
+export const DATABASES = 16
 
 export const PROTOCOL_NAMES: Readonly<Record<string, string>> = {
   resp: 'RESP',
@@ -112,6 +116,31 @@ export function Bar({ share, class: name = '' }: { readonly share: number; reado
     <span class={`bar ${name}`}>
       <i style={{ width: `${Math.min(100, share * 100)}%` }} />
     </span>
+  )
+}
+
+interface DatabaseChoiceProps {
+  readonly value: number
+  /** The number of keys in each database, as far as it is known. */
+  readonly sizes?: readonly number[]
+  readonly onChange: (database: number) => void
+}
+
+export function DatabaseChoice({ value, sizes = [], onChange }: DatabaseChoiceProps): JSX.Element {
+  return (
+    <select
+      class="field database"
+      aria-label="Database"
+      value={value}
+      onChange={(event) => onChange(Number(event.currentTarget.value))}
+    >
+      {Array.from({ length: DATABASES }, (_, database) => (
+        <option key={database} value={database}>
+          Database {database}
+          {sizes[database] ? `, ${countOf(sizes[database], 'key')}` : ''}
+        </option>
+      ))}
+    </select>
   )
 }
 

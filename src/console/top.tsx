@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
 import { listOf } from '../lib/words.ts'
 import type { Named, Prefix, Rates, SlowCommand, TopReport } from '../observability/top/top-report.ts'
-import { getJson } from './api.ts'
+import { getJson, viewLink } from './api.ts'
 import { REASON_NAMES } from './explain.tsx'
 import { Icon, MemberName, type MemberNumbers, Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { usePolling } from './polling.ts'
@@ -264,16 +264,12 @@ function memberColumn(numbers: MemberNumbers): Column<{ readonly member: string 
   return { title: 'Member', class: 'small', cell: ({ member }) => <MemberName name={member} numbers={numbers} /> }
 }
 
-/** The other views show only database 0, and need the whole name as text. */
+/** The other views need the whole name as text. */
 function NameLink({ view, name, database }: Named & { readonly view: string }): JSX.Element {
   return (
     <>
       <code title={name}>
-        {database === 0 && name !== '' && !/\ufffd|…$/.test(name) ? (
-          <a href={`#${view}/${encodeURIComponent(name)}`}>{name}</a>
-        ) : (
-          name
-        )}
+        {name !== '' && !/\ufffd|…$/.test(name) ? <a href={viewLink(view, database, name)}>{name}</a> : name}
       </code>
       {database !== 0 && <span class="dim"> in database {database}</span>}
     </>

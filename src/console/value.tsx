@@ -7,7 +7,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { bytes, whole } from '../lib/format.ts'
 import type { ShownType } from '../protocols/requests/key-facts.ts'
 import { keyPath } from './api.ts'
-import { type SourceTree, sourceTree } from './json-text.ts'
+import { firstMembers, type SourceTree, sourceTree } from './json-text.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
@@ -18,7 +18,7 @@ const PART = 100
 const OPEN_ROWS = 1000
 
 export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
-  string: 'text',
+  string: 'string',
   json: 'JSON',
   list: 'list',
   set: 'set',
@@ -55,11 +55,11 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   void reader.cancel()
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
-  const isJson = type !== 'string' && isComplete && text !== null
+  const json = type === 'string' || text === null ? null : isComplete ? text : firstMembers(text)
   return {
-    kind: isJson ? 'json' : text === null ? 'bytes' : 'text',
+    kind: json !== null ? 'json' : text === null ? 'bytes' : 'text',
     isComplete,
-    text,
+    text: json ?? text,
     start: read,
     tag: response.headers.get('etag'),
   }
@@ -74,12 +74,19 @@ function decode(part: Uint8Array, isComplete: boolean): string | null {
   }
 }
 
-export function ValueView({ value, name }: { readonly value: ShownValue; readonly name: string }): JSX.Element {
+interface ValueProps {
+  readonly value: ShownValue
+  readonly database: number
+  readonly name: string
+}
+
+export function ValueView({ value, database, name }: ValueProps): JSX.Element {
   const { kind, isComplete, text, start } = value
   // The page is rendered every second. The same element is not compared again.
   const tree = useMemo(() => kind === 'json' && <Tree key={text} value={sourceTree(text ?? 'null')} />, [kind, text])
   return (
     <>
+      {!isComplete && <p class="dim">This is only the first part, {bytes(start.length)}.</p>}
       {kind === 'json' && <div class="tree">{tree}</div>}
       {kind === 'text' && <pre>{text}</pre>}
       {kind === 'bytes' && (
@@ -88,9 +95,8 @@ export function ValueView({ value, name }: { readonly value: ShownValue; readonl
           <pre class="hex">{hexOf(start.subarray(0, HEX_BYTES))}</pre>
         </>
       )}
-      {!isComplete && <p class="dim">This is the first part, {bytes(start.length)}.</p>}
       {(!isComplete || kind === 'bytes') && (
-        <a class="btn" href={keyPath('/v1', name)} download={name}>
+        <a class="btn" href={keyPath('/v1', database, name)} download={name}>
           Download the value
         </a>
       )}

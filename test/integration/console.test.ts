@@ -252,6 +252,35 @@ test('Explain says why a key is gone, and how many reads have missed for this re
   await checkLayouts(browser)
 })
 
+test('the overview leads to refused commands, and Top to a long list in another database', async ({
+  browser,
+  url,
+  member,
+}) => {
+  const redis = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
+  await redis.ask('CLIENT', 'SETNAME', 'worker')
+  await redis.ask('SELECT', '2')
+  await redis.ask('RPUSH', 'jobs', ...new Array(500).fill('a "job", ]'.repeat(1000)))
+  await redis.ask('XREADGROUP')
+  await browser.open(`${url}/console#overview`)
+  await browser.click('[aria-label="Refused commands"] a')
+  await browser.until('document.querySelector(".refused td") !== null')
+  assert.match((await browser.texts('.refused tr')).join(), /XREADGROUP ERR .*consumer groups\s+127.0.0.1 worker/)
+  await checkLayouts(browser)
+  await browser.click('a[href="#explain:2/jobs"]')
+  await browser.click('a[href="#keys:2/jobs"]')
+  await browser.click('.list div')
+  await browser.until('document.querySelector(".tree summary")?.innerText === "[5]"')
+  assert.match((await browser.texts('.databases span')).join(), /more keys in database 0/)
+  await browser.click('.head .danger')
+  await browser.click('dialog[open] .main')
+  await browser.until('document.querySelector(".list div") === null')
+  assert.is(String(await redis.ask('EXISTS', 'jobs')), ':0\r\n')
+  redis.close()
+  // The page has aborted the download after the first part.
+  browser.complaints.length = 0
+})
+
 test('the page loads nothing from other hosts, and its policy allows no inline code', async ({
   browser,
   url,
