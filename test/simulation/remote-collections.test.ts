@@ -4,6 +4,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { slotOf } from '../../src/model/slot.ts'
+import { RequestLog } from '../../src/observability/request-log.ts'
+import type { RespServerOptions } from '../../src/protocols/resp/index.ts'
+import { FakeClock } from '../support/fake-clock.ts'
 import { rounds } from '../support/rounds.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
@@ -14,8 +17,8 @@ test.after.each(async () => {
   for (const scene of scenes.splice(0)) await scene.close()
 })
 
-function start(nodes: number, seed: number = 1): SimulatedResp {
-  const scene = new SimulatedResp({ nodes, seed, node: { maxMemoryBytes: 256 * 1024 * 1024 } })
+function start(nodes: number, seed: number = 1, resp: Partial<RespServerOptions> = {}): SimulatedResp {
+  const scene = new SimulatedResp({ nodes, seed, node: { maxMemoryBytes: 256 * 1024 * 1024 } }, resp)
   scenes.push(scene)
   const isSpread = (): boolean =>
     scene.run.instances.values().every(({ node }) => node.stats().replication.primarySlots > 30)
@@ -109,6 +112,19 @@ test('a forwarded transaction may have many commands on a collection of 15 MB', 
   assert.is(await exec(`RPUSH ${key} a`, `RPUSH ${key} b`, `LLEN ${key}`), '*3 :15001 :15002 :15002')
   const all = `LRANGE ${key} 0 -1`
   assert.match((await exec(all, all, all, `RPOP ${key}`)).slice(-200), /-ERR .*\$1 b$/)
+})
+
+test('a script that runs several times reports only the errors of its last run', async () => {
+  const requests = new RequestLog(new FakeClock())
+  const scene = start(3, 1, { requests })
+  const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  await fill(say, 'RPUSH', queue, 100, 1000)
+  await say('EVAL', "redis.pcall(redis.call('llen', KEYS[1]) == 100 and 'real' or 'guessed')", '2', queue, other)
+  assert.equal(
+    requests.refusals.rows().map(({ command, count }) => [command, count]),
+    [['real', 1]],
+  )
 })
 
 test('a script that runs several times publishes once, and nothing that it has guessed', async () => {

@@ -123,7 +123,7 @@ export interface TopReport {
   readonly clients: readonly ClientGroup[]
   /** The slowest commands of the last 15 minutes that are still in the slow logs. */
   readonly slowest: readonly SlowCommand[]
-  /** Errors that occurred again or for the first time in the last hour. Routine ones come last. */
+  /** Each row has an error of the last hour. Routine errors come last. */
   readonly refused: readonly RefusedCommand[]
 }
 

@@ -362,7 +362,16 @@ export class ScriptRunner implements Scripts {
     if (result !== null) return result
     // The message is on its way, and the number of its receivers is not known yet.
     if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
+    this.#reportRefusal(context, args, WAITS)
     return errorReply(WAITS)
+  }
+
+  /** Of a script that may run several times, only the last run counts. */
+  #reportRefusal({ session, atomic }: Pick<Context, 'session' | 'atomic'>, args: Arguments, error: string): void {
+    const command = this.#options.table.find(args) ?? null
+    const report = (): void => session.reportRefusal(command, error, 'call')
+    if (atomic?.repeats == null) report()
+    else atomic.repeats.effects.push(report)
   }
 
   /** Executes a command. `done` gets its reply, during this call or later. */
@@ -377,7 +386,7 @@ export class ScriptRunner implements Scripts {
     const { writer } = reply
     const replied = (bytes: Buffer): void => {
       const error = errorOf(bytes)
-      if (error !== null) session.reportRefusal(table.find(args) ?? null, error, 'call')
+      if (error !== null) this.#reportRefusal({ session, atomic }, args, error)
       done(bytes)
     }
     const finish = (): void => replied(reply.toBuffer())
