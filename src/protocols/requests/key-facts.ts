@@ -22,7 +22,7 @@ export interface KeyList {
   readonly cursor: string | null
   /** Whether the user may change any of these keys. */
   readonly mayWrite: boolean
-  /** The number of keys in each database. Empty after a cursor, and unless the user may read all. */
+  /** Keys in each database. Empty after a cursor, and unless the user may read all keys. */
   readonly databases: readonly number[]
 }
 
