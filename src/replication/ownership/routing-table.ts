@@ -146,7 +146,7 @@ export class RoutingTableBroadcast {
     // They may be newer than the version.
     for (const rule of rules) this.invalidate(rule)
     if (this.#has(from, version)) return
-    const { table } = this.#context
+    const { members, table } = this.#context
     const primary = new SlotSet()
     table.batch(() => {
       for (const [term, slots] of primaries) {
@@ -155,6 +155,8 @@ export class RoutingTableBroadcast {
         if (news.size > 0) this.#transfer.onOwnerHeard(news, term)
       }
     })
+    // The terms of a dead member may have been ignored. If it is refuted, its table is read again.
+    if (members.isGone(from.name, from.generation)) return
     this.#peers.set(from.name, { generation: from.generation, version, primaryVersion, primary, complete })
     this.#context.routesChangedSoon()
   }

@@ -54,6 +54,7 @@ class Scene {
       routesChangedSoon: () => {},
       tablePublished: () => {},
       table: newTable(),
+      members: { isGone: () => !this.present },
       view: () =>
         new ClusterView({
           ringNames: [],
@@ -90,6 +91,18 @@ test('a table is requested through a relay until it arrives', () => {
   scene.clock.advance(10 * SECOND_MS)
   assert.is(scene.knownVersion, 3)
   assert.is(scene.requestedMs.length, 4)
+})
+
+test('a table that arrives while its member counts as dead is read again after a refutation', () => {
+  const scene = new Scene()
+  scene.version = 3
+  scene.present = false
+  scene.broadcast.fetch(OTHER, () => {})
+  scene.clock.advance(SECOND_MS)
+  scene.present = true
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
+  scene.clock.advance(SECOND_MS)
+  assert.equal([scene.requestedMs.length, scene.knownVersion], [2, 3])
 })
 
 test('a table is requested once a second, however often it is announced', () => {
