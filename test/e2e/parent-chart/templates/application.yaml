@@ -5,9 +5,11 @@ metadata:
   name: application
 spec:
   terminationGracePeriodSeconds: 0
+  securityContext: {{ toJson .Values.redis.podSecurityContext }}
   containers:
     - name: application
       image: {{ .Values.redis.image.repository }}:{{ .Values.redis.image.tag }}
+      securityContext: {{ toJson .Values.redis.securityContext }}
       command: [node, --eval, "setInterval(() => {}, 60000)"]
       env:
         - name: JACKDAW_ADDRESSES
