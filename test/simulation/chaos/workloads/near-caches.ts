@@ -67,6 +67,7 @@ class Server {
       sessions: new Map(),
       tracking: new KeyTracking(cache.cluster, clock),
       pause: null,
+      handover: { isHolding: false },
     } as unknown as RespServerState
     this.#context = {
       cache,
