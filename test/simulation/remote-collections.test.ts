@@ -157,6 +157,16 @@ test('nothing is written if a collection disappears between its trial and its ch
   assert.is(await say(`LRANGE ${queue} 0 -1`), '*1 $7 new job')
 })
 
+test('SORT in a transaction over several slots fails for keys that are not locked', async () => {
+  const scene = start(2)
+  const say = await scene.connect('jackdaw-0')
+  for (const command of ['RPUSH {s}ids 1', 'SET {s}name1 one']) await say(command)
+  const body = "return redis.call('sort', KEYS[1], 'get', '{s}name*')"
+  const others = [keyAt(scene, 0, 'a'), keyAt(scene, 1, 'b')]
+  assert.match(await say('EVAL', body, '3', '{s}ids', ...others), /^-CROSSSLOT/)
+  assert.is(await say('EVAL', body, '4', '{s}ids', '{s}name1', ...others), '*1 $3 one')
+})
+
 test('random scripts on collections of three members have the results of a single member', async () => {
   for (let seed = 1; seed <= rounds(1, 6); seed++) {
     const random = new SeededRandom(seed)

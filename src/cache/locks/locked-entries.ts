@@ -10,6 +10,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { AtomicUnit } from '../../model/atomic-unit.ts'
 import { Delta } from '../../model/delta.ts'
 import { Entry, isCollection } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Version } from '../../model/version.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
@@ -29,6 +30,8 @@ export class LockedEntries
     Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
 {
   readonly commands: RemoteCommands = new RemoteCommands()
+  /** The declared keys, as latin1. */
+  readonly #keys = new Set<string>()
   /** By key, as latin1: the entries before the transaction, and in this run. */
   readonly #locked = new Map<string, Entry>()
   readonly #entries = new Map<string, Entry>()
@@ -92,6 +95,7 @@ export class LockedEntries
 
   /** The response of the primary of `keys`. Its entries own their bytes. */
   addLocked({ entries, remote, leases, missing, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+    for (const key of keys) this.#keys.add(key.toString('latin1'))
     for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
     if (isFull) this.#full.push(new Set(keys.map((key) => slotOf(key))))
     for (const slot of behind) this.#behind.add(slot)
@@ -115,6 +119,10 @@ export class LockedEntries
       const mayChangeInPlace = isCollection(entry.kind) && !this.commands.collections.has(entry.value)
       this.#entries.set(name, mayChangeInPlace ? entry.copy() : entry)
     }
+  }
+
+  isDeclared({ key, keyStart, keyEnd }: Operation): boolean {
+    return this.#keys.has(key.toString('latin1', keyStart, keyEnd))
   }
 
   /** The collection that this key has a placeholder for. */
@@ -177,7 +185,7 @@ export class LockedEntries
   }
 }
 
-/** Executes operations on locked entries. */
+/** Executes operations on locked entries. Throws `CROSS_SLOT` for a key that was not declared. */
 export class LockedRunner extends OperationRunner {
   readonly #entries: LockedEntries
 
@@ -187,6 +195,8 @@ export class LockedRunner extends OperationRunner {
   }
 
   override run(operation: Operation, slot: number): Outcome {
+    if (!this.#entries.isDeclared(operation))
+      throw new CacheError('CROSS_SLOT', 'a transaction over several slots can only use the keys that it names')
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return super.run(operation, slot)
     remote.needValue()

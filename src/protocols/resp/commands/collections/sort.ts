@@ -82,7 +82,7 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
       return isNull ? null : buffer.toString('latin1', start, end)
     } catch (error) {
       // A key of another type counts as missing.
-      if (error instanceof CacheError) return null
+      if (error instanceof CacheError && error.code !== 'CROSS_SLOT') return null
       throw error
     }
   }
