@@ -85,6 +85,8 @@ export const MAX_WAITING_LOCKS = 1000
  */
 export const MAX_LOCKED_KEYS = 10_000
 export const MAX_LOCKED_BYTES = 8 * 1024 * 1024
+/** The writes of such a transaction at one primary. They must fit into one message. */
+export const MAX_WRITTEN_BYTES = 60 * 1024 * 1024
 /** A larger collection stays at its primary. Higher: fewer round trips, and larger messages. */
 export const MAX_COPIED_COLLECTION_BYTES = 4096
 /**

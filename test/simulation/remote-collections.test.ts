@@ -167,6 +167,17 @@ test('SORT in a transaction over several slots fails for keys that are not locke
   assert.is(await say('EVAL', body, '4', '{s}ids', '{s}name1', ...others), '*1 $3 one')
 })
 
+test('nothing is written if the writes for one primary do not fit into a message', async () => {
+  const scene = start(2)
+  const say = await scene.connect('jackdaw-0')
+  const source = keyAt(scene, 0, 'source')
+  await fill(say, 'RPUSH', source, 2000, 1000)
+  const copies = Array.from({ length: 35 }, (_, i) => keyAt(scene, 1, `copy${i}-`))
+  const body = "for i = 2, #KEYS do redis.call('copy', KEYS[1], KEYS[i]) end redis.call('del', KEYS[1])"
+  assert.match(await say('EVAL', body, '36', source, ...copies), /^-ERR the writes .* over the limit/)
+  assert.equal([await say(`LLEN ${source}`), await say('DBSIZE')], [':2000', ':1'])
+})
+
 test('random scripts on collections of three members have the results of a single member', async () => {
   for (let seed = 1; seed <= rounds(1, 6); seed++) {
     const random = new SeededRandom(seed)

@@ -32,14 +32,18 @@ import {
   MAX_LOCK_WAIT_MS,
   MAX_LOCKED_KEYS,
   MAX_TRIAL_ROUNDS,
+  MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
 } from '../options.ts'
-import { LOCK, type Reply, TRY, UNLOCK } from '../remote/call-table.ts'
+import { LOCK, type LockedWrite, type Reply, TRY, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
-import type { LockResponse, SlotLocks } from './slot-locks.ts'
+import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
+
+/** The stamps and lengths of a write in a message. */
+const WRITE_OVERHEAD_BYTES = 96
 
 export interface CrossSlotRequest {
   /** The keys that `run` may use. */
@@ -143,8 +147,9 @@ export class CrossSlotTransactions {
       const slots = new Set(keys.map((key) => slotOf(key)))
       const own = guessed.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
       const request = { number: attempt.number, trials: own.map((collection) => collection.request(fetches)) }
-      const answered: CallDone<ValueOf<typeof TRY.response>> = (_failure, reply) => {
-        if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
+      const answered: CallDone<ValueOf<typeof TRY.response>> = (failure, reply) => {
+        if (failure === 'too large') asked(tooLarge('writes', MAX_WRITTEN_BYTES))
+        else if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
         else {
           for (const [i, response] of reply.entries()) own[i]?.received(response)
           asked()
@@ -221,14 +226,21 @@ export class CrossSlotTransactions {
     const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
     request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
     const { written } = entries
-    const commit = ([name, own]: Attempt['keys'][number], done: (results: Reply<void>[]) => void): void => {
+    const byPrimary = keys.map(([name, own]) => {
       const slots = new Set(own.map((key) => slotOf(key)))
-      const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
+      return { name, writes: written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd))) }
+    })
+    // If one message could not be sent, only the other primaries would write.
+    if (byPrimary.some(({ writes }) => bytesOf(writes) > MAX_WRITTEN_BYTES)) {
+      this.#abort(attempt, keys.length, tooLarge('writes', MAX_WRITTEN_BYTES))
+      return
+    }
+    const commit = ({ name, writes }: (typeof byPrimary)[number], done: (results: Reply<void>[]) => void): void => {
       this.#unlock(name, { number, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) =>
         done(writes.length > 0 ? [result] : []),
       )
     }
-    gather(keys, commit, (parts) => {
+    gather(byPrimary, commit, (parts) => {
       const results = parts.flat()
       const nowMs = clock.now()
       // Also slots without a write: the client may rely on a key that a deletion did not find.
@@ -260,6 +272,16 @@ export class CrossSlotTransactions {
     if (name === this.#context.name()) this.#locks.unlock(name, request, done)
     else this.#calls.call(name, UNLOCK, request, timeoutMs, answered, true)
   }
+}
+
+/** At least the size of the writes in a message. */
+function bytesOf(writes: readonly LockedWrite[]): number {
+  let bytes = 0
+  for (const { entry, origin, delta } of writes) {
+    bytes += entry.bytes + entry.writer.length + origin.length + WRITE_OVERHEAD_BYTES
+    if (delta !== null) bytes += delta.writer.length + delta.end - delta.start
+  }
+  return bytes
 }
 
 function tooSlow(): CacheError {

@@ -305,6 +305,6 @@ export class SlotLocks {
   }
 }
 
-function tooLarge(what: string, limitBytes: number): CacheError {
+export function tooLarge(what: string, limitBytes: number): CacheError {
   return new CacheError('MESSAGE_TOO_LARGE', `the ${what} of the transaction are over the limit of ${limitBytes} bytes`)
 }
