@@ -3,7 +3,8 @@
  * as an exact one, up to its LIMIT.
  */
 import { Operation } from '../../../../cache/operation.ts'
-import { StreamCommand, StringReader, TrimBy } from '../../../../collections/index.ts'
+import { MAX_RESULT_BYTES, StreamCommand, StringReader, TrimBy } from '../../../../collections/index.ts'
+import { CacheError, ERRORS } from '../../../../model/errors.ts'
 import { formatStreamId } from '../../../../model/stream-id.ts'
 import { executeInParallel } from '../../../requests/parallel-operations.ts'
 import { type Arguments, argumentsOf } from '../../wire/arguments.ts'
@@ -169,12 +170,16 @@ const read: AtomicCommand = {
   run: (args, execute, reply) => {
     const { count, keysAt, streams } = readOptions(args)
     const found: [keyAt: number, items: Buffer][] = []
+    let bytes = 0
     for (let i = keysAt; i < keysAt + streams; i++) {
       // Redis checks the type of a key before its ID.
       const last = runCommand(execute, args, i, StreamCommand.LastId).bytes()
       const first = adjacentId(args.is(i + streams, '$') ? last : idArgument(args, i + streams), 1n)
       const items = first && runCommand(execute, args, i, StreamCommand.Range, first, HIGHEST_ID, count)
-      if (items?.hasMore) found.push([i, Buffer.from(items.rest())])
+      if (!items?.hasMore) continue
+      bytes += items.remainingBytes
+      if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
+      found.push([i, Buffer.from(items.rest())])
     }
     if (found.length === 0) reply.nilArray()
     else if (reply.protocol === 2) reply.array(found.length)

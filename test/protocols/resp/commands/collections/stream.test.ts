@@ -20,4 +20,10 @@ test('an entry that would bring a stream over 48 MiB is refused with this limit,
   assert.is(speaker.say('XADD', 's', 2, 'a', 'b'), '$3\r\n2-0\r\n')
 })
 
+test('XREAD stops reading at the limit of a result, however often it names a stream', () => {
+  const speaker = new Speaker()
+  speaker.say('XADD', 's', 1, 'a', 'x'.repeat(1_000_000))
+  assert.throws(() => speaker.say('XREAD', 'STREAMS', ...Array(60).fill('s'), ...Array(60).fill(0)), /too large/)
+})
+
 test.run()
