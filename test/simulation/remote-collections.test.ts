@@ -178,6 +178,13 @@ test('nothing is written if the writes for one primary do not fit into a message
   assert.equal([await say(`LLEN ${source}`), await say('DBSIZE')], [':2000', ':1'])
 })
 
+test('the messages that wait for the writes of a script are limited', async () => {
+  const scene = start(2)
+  const say = await scene.connect('jackdaw-0')
+  const body = "for i = 1, 9 do if redis.pcall('publish', 'c', ARGV[1]) ~= 0 then return i end end"
+  assert.is(await say('EVAL', body, '2', keyAt(scene, 0, 'a'), keyAt(scene, 1, 'b'), 'x'.repeat(1_000_000)), ':5')
+})
+
 test('random scripts on collections of three members have the results of a single member', async () => {
   for (let seed = 1; seed <= rounds(1, 6); seed++) {
     const random = new SeededRandom(seed)

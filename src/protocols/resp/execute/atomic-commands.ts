@@ -173,7 +173,7 @@ export class AtomicCommands {
 
 /** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
 export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
-  if (error?.row.touched !== 'no') for (const effect of effects) effect()
+  if (error?.row.touched !== 'no') for (const { run } of effects) run()
 }
 
 /** Copies of the client's keys. */

@@ -106,6 +106,11 @@ const NOT_LOCAL =
   'ERR Script attempted to access a non local key in a cluster node: ' +
   'declare it in KEYS, or add the database to the option unshardedDatabases'
 const WAITS = 'ERR This Redis command waits for other members and is not allowed from script with keys'
+/** Messages that follow the writes are sent in one turn, and the time limit does not cover it. */
+const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
+/** A message counts as this much more than its length. */
+const EFFECT_BYTES = 1024
+const PUBLISHES_TOO_MUCH = 'ERR A script with keys of several slots can publish at most 4 MiB, or 4000 short messages'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
@@ -371,7 +376,7 @@ export class ScriptRunner implements Scripts {
     const command = this.#options.table.find(args) ?? null
     const report = (): void => session.reportRefusal(command, error, 'call')
     if (atomic?.repeats == null) report()
-    else atomic.repeats.effects.push(report)
+    else atomic.repeats.effects.push({ run: report, totalBytes: bytesOf(atomic.repeats.effects) })
   }
 
   /** Executes a command. `done` gets its reply, during this call or later. */
@@ -409,8 +414,11 @@ export class ScriptRunner implements Scripts {
         } else if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
         else if (atomic?.repeats != null && command.publishes) {
           checkChannel(args, 1, cache.limits)
+          const { effects } = atomic.repeats
+          const totalBytes = bytesOf(effects) + args.length(1) + args.length(2) + EFFECT_BYTES
+          if (totalBytes > MAX_EFFECTS_BYTES) throw new ReplyError(PUBLISHES_TOO_MUCH)
           const once = { session, readOnly, atomic: { ...atomic, repeats: null } }
-          atomic.repeats.effects.push(() => this.#command(once, call.args, new CommandReply(), () => {}))
+          effects.push({ run: () => this.#command(once, call.args, new CommandReply(), () => {}), totalBytes })
           writer.integer(0)
           finish()
         } else if (runDirect(command, { ...call, mustNotWait: atomic !== null }, finish)) finish()
@@ -522,6 +530,10 @@ function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, read
     .u32(args.length)
   for (const arg of args) writer.block(arg)
   return writer.text(user).toBuffer()
+}
+
+function bytesOf(effects: ScriptUnit['effects']): number {
+  return effects.at(-1)?.totalBytes ?? 0
 }
 
 function nameOf({ user }: Session): string {

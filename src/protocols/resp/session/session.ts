@@ -122,8 +122,11 @@ export interface ScriptUnit {
   /** The request has keys of several slots, so other members provide only declared keys. */
   readonly spansSlots: boolean
   readonly time: RunTime
-  /** Collects effects on other things than keys. Those of the run that counts follow its writes. */
-  readonly effects: (() => void)[]
+  /**
+   * Collects effects on other things than keys. Those of the run that counts follow its writes.
+   * `totalBytes` is the size of an effect and of all before it.
+   */
+  readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
 }
 
 /** A script with keys that has been found and may run. */
