@@ -185,6 +185,19 @@ test('the messages that wait for the writes of a script are limited', async () =
   assert.is(await say('EVAL', body, '2', keyAt(scene, 0, 'a'), keyAt(scene, 1, 'b'), 'x'.repeat(1_000_000)), ':5')
 })
 
+test('a loop with pcall ends on guesses too', async () => {
+  const scene = start(2)
+  const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 0, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  await fill(say, 'RPUSH', queue, 300, 50)
+  const { node } = scene.run.instance('jackdaw-0')
+  const operations = (): number => node.stats().cache.otherOperationsTotal
+  const before = operations()
+  const body = "local n = 0 while n < 5000 and redis.pcall('lpop', KEYS[1]) do n = n + 1 end return n"
+  assert.is(await say('EVAL', body, '2', queue, other), ':300')
+  assert.ok(operations() - before < 5000)
+})
+
 test('random scripts on collections of three members have the results of a single member', async () => {
   for (let seed = 1; seed <= rounds(1, 6); seed++) {
     const random = new SeededRandom(seed)

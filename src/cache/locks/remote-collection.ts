@@ -33,6 +33,7 @@ export class RemoteCollection {
   #position = 0
   #guessed: Buffer[] = []
   #needsValue = false
+  #wasRefused = false
 
   constructor(entry: Entry, bytes: number) {
     // A collection of one item, so long that a change of its expiry is a delta.
@@ -51,6 +52,7 @@ export class RemoteCollection {
     this.#position = 0
     this.#guessed = []
     this.#needsValue = false
+    this.#wasRefused = false
   }
 
   /** An operation needs all items. */
@@ -70,7 +72,11 @@ export class RemoteCollection {
       return step.tried
     }
     steps.length = this.#position
-    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * steps.length) return 'too many'
+    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * steps.length) {
+      // A loop that ignores the error may wait for an empty collection.
+      this.#wasRefused = !this.#wasRefused
+      return this.#wasRefused ? 'too many' : null
+    }
     this.#guessed.push(Buffer.from(command))
     const last = steps.slice(-LOOP_COMMANDS).findLast((one) => isSameCommand(one.command, command))
     return last?.tried ?? null
