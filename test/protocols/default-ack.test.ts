@@ -65,4 +65,15 @@ test('RESP: RESET restores the default', async () => {
   }
 })
 
+test('RESP: commands and scripts that only read need no replica', async () => {
+  const running = await startServer({ cache: Object.assign(localCache().cache.select(0), { ack: All }) })
+  try {
+    const client = await running.client()
+    await client.ask('PFCOUNT a\nXREAD STREAMS a b 0 0\nEVAL_RO "return 1" 1 a', ':0\r\n*-1\r\n:1\r\n')
+    await client.ask('PFADD a', '-NOREPLICAS Not enough good replicas to write.\r\n')
+  } finally {
+    await running.close()
+  }
+})
+
 test.run()

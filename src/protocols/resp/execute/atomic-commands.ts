@@ -9,7 +9,7 @@
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
@@ -98,7 +98,7 @@ export class AtomicCommands {
       stores: commands.some(
         ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
       ),
-      ack: session.ack,
+      ack: commands.some(mayWrite) ? session.ack : AckMode.Local,
       requester: session,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
@@ -174,6 +174,10 @@ export class AtomicCommands {
 /** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
 export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
   if (error?.row.touched !== 'no') for (const { run } of effects) run()
+}
+
+function mayWrite({ command, script }: UnitCommand): boolean {
+  return script === undefined ? command.writes : !script.readOnly
 }
 
 /** Copies of the client's keys. */

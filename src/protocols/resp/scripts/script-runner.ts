@@ -7,7 +7,7 @@
  * script is an atomic request at the primary, on any key.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { Op, type Operation, type Requester } from '../../../cache/operation.ts'
+import { AckMode, Op, type Operation, type Requester } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { isSharded, slotIn } from '../../../model/slot.ts'
@@ -236,7 +236,7 @@ export class ScriptRunner implements Scripts {
       // Any key leads to the slot of a database that is not sharded.
       keys: keys.length === 0 ? [NO_BYTES] : keys,
       stores: !script.readOnly,
-      ack: session.ack,
+      ack: script.readOnly ? AckMode.Local : session.ack,
       requester: session,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
