@@ -239,8 +239,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/fence.ts',
-        find: 'return this.wasPaused || this.#context.clock.turn() < this.#untilMs',
-        replace: 'return false',
+        find: 'return this.wasPaused || clock.turn() < this.#untilMs || ',
+        replace: 'return ',
       },
     ],
     seed: 74,
@@ -264,7 +264,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 123,
+    seed: 105,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',

@@ -174,7 +174,7 @@ export class Scripts {
         const session = newSession()
         session.ack = AckMode.Replica
         runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) =>
-          respond(reply.toString()),
+          respond(typeof reply === 'string' ? `-${reply}` : reply.toString()),
         )
       },
       (instance, response, span) => {
