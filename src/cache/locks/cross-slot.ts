@@ -64,7 +64,7 @@ interface Attempt {
   lockedMs: number
   /** Rounds of trials so far. */
   rounds: number
-  readonly number: number
+  readonly id: string
   /** By the names of the primaries, in the order of locking. */
   readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
   readonly entries: LockedEntries
@@ -111,7 +111,8 @@ export class CrossSlotTransactions {
       return
     }
     const entries = new LockedEntries(store, ownership)
-    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, rounds: 0, number: ++this.#lastNumber, keys, entries }
+    const id = `${this.#context.name()} ${++this.#lastNumber}`
+    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, rounds: 0, id, keys, entries }
     this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
   }
 
@@ -146,7 +147,7 @@ export class CrossSlotTransactions {
     const ask = ([name, keys]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
       const slots = new Set(keys.map((key) => slotOf(key)))
       const own = guessed.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
-      const request = { number: attempt.number, trials: own.map((collection) => collection.request(fetches)) }
+      const request = { id: attempt.id, trials: own.map((collection) => collection.request(fetches)) }
       const answered: CallDone<ValueOf<typeof TRY.response>> = (failure, reply) => {
         if (failure === 'too large') asked(tooLarge('writes', MAX_WRITTEN_BYTES))
         else if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
@@ -155,7 +156,7 @@ export class CrossSlotTransactions {
           asked()
         }
       }
-      if (name === this.#context.name()) answered(null, this.#locks.try(name, request))
+      if (name === this.#context.name()) answered(null, this.#locks.try(request))
       else this.#calls.call(name, TRY, request, LOCK_MS, answered, true)
     }
     gather(attempt.keys, ask, (results) => {
@@ -203,8 +204,8 @@ export class CrossSlotTransactions {
         this.#lock(attempt, i + 1, done)
       }
     }
-    const request = { number: attempt.number, waitMs: Math.floor(waitMs), ack: attempt.request.ack, keys }
-    if (name === this.#context.name()) this.#locks.lock(name, request, (reply) => locked(null, reply))
+    const request = { id: attempt.id, waitMs: Math.floor(waitMs), ack: attempt.request.ack, keys }
+    if (name === this.#context.name()) this.#locks.lock(request, (reply) => locked(null, reply))
     else this.#calls.call(name, LOCK, request, waitMs + LOCK_MS / 2, locked, true)
   }
 
@@ -213,7 +214,7 @@ export class CrossSlotTransactions {
    * again.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
-    const request = { number: attempt.number, ack: AckMode.Local, ackMs: 0, writes: [] }
+    const request = { id: attempt.id, ack: AckMode.Local, ackMs: 0, writes: [] }
     for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
     if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
     else attempt.request.done(error)
@@ -222,7 +223,7 @@ export class CrossSlotTransactions {
   /** Sends each primary its written entries. The others only release their locks. */
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs } = this.#context
-    const { request, number, keys, entries } = attempt
+    const { request, id, keys, entries } = attempt
     const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
     request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
     const { written } = entries
@@ -236,7 +237,7 @@ export class CrossSlotTransactions {
       return
     }
     const commit = ({ name, writes }: (typeof byPrimary)[number], done: (results: Reply<void>[]) => void): void => {
-      this.#unlock(name, { number, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) =>
+      this.#unlock(name, { id, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) =>
         done(writes.length > 0 ? [result] : []),
       )
     }
@@ -269,7 +270,7 @@ export class CrossSlotTransactions {
           ),
         )
     }
-    if (name === this.#context.name()) this.#locks.unlock(name, request, done)
+    if (name === this.#context.name()) this.#locks.unlock(request, done)
     else this.#calls.call(name, UNLOCK, request, timeoutMs, answered, true)
   }
 }

@@ -69,7 +69,7 @@ export class SlotLocks {
   readonly #disk: DiskWait
   readonly #commands = new Trial()
   readonly #found = new Entry()
-  /** By member and number. */
+  /** By the ID of the transaction. */
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
   #waiting: LockRequest[] = []
@@ -83,20 +83,16 @@ export class SlotLocks {
     this.#commands.collection.mayGrow = (bytes) => context.store.mayGrow(bytes, context.hybrid.physicalMs())
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
-    calls.handle(LOCK, (request, respond, from) => this.lock(from, request, respond))
-    calls.handle(TRY, (request, respond, from) => respond(this.try(from, request)))
-    calls.handle(UNLOCK, (request, respond, from) => this.unlock(from, request, respond))
+    calls.handle(LOCK, (request, respond) => this.lock(request, respond))
+    calls.handle(TRY, (request, respond) => respond(this.try(request)))
+    calls.handle(UNLOCK, (request, respond) => this.unlock(request, respond))
   }
 
-  /** See `LOCK`. `from` may be this member. */
-  lock(
-    from: string,
-    { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>,
-    respond: (reply: LockResponse) => void,
-  ): void {
+  /** See `LOCK`. Also for this member. */
+  lock({ id, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
     const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))
-    const request: LockRequest = { id: `${from} ${number}`, keys, slots, ack, deadlineMs, respond }
+    const request: LockRequest = { id, keys, slots, ack, deadlineMs, respond }
     if (this.#waiting.length >= MAX_WAITING_LOCKS || keys.length > MAX_LOCKED_KEYS) respond('refused')
     else if (!this.#try(request)) this.#wait(request)
   }
@@ -171,9 +167,8 @@ export class SlotLocks {
     }
   }
 
-  /** See `TRY`. `from` may be this member. */
-  try(from: string, { number, trials }: ValueOf<typeof TRY.request>): ValueOf<typeof TRY.response> {
-    const id = `${from} ${number}`
+  /** See `TRY`. Also for this member. */
+  try({ id, trials }: ValueOf<typeof TRY.request>): ValueOf<typeof TRY.response> {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
     this.#renew(id, lock)
@@ -234,20 +229,15 @@ export class SlotLocks {
     return this.#context.ownership.write(entry.setValue(buffer, start, end), slot, undefined, delta)
   }
 
-  /** See `UNLOCK`. `from` may be this member. */
-  unlock(
-    from: string,
-    { number, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>,
-    respond: (reply: Reply<void>) => void,
-  ): void {
-    const id = `${from} ${number}`
+  /** See `UNLOCK`. Also for this member. */
+  unlock({ id, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
     // A majority lease can lapse for a round trip, and other primaries have written their part.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
       const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
-      clock.after(LOCK_RETRY_MS, () => this.unlock(from, { number, ack, ackMs, writes: kept }, respond))
+      clock.after(LOCK_RETRY_MS, () => this.unlock({ id, ack, ackMs, writes: kept }, respond))
       return
     }
     if (!isValid || this.#lacksCollection(writes)) {

@@ -168,12 +168,13 @@ const locked = struct({
 export type Locked = ValueOf<typeof locked>
 
 /**
- * Locks the slots of keys for the transaction `number`, and returns the entries and leases that
- * exist. Refused if the caller must find the primaries again.
+ * Locks the slots of keys for the transaction `id`, and returns the entries and leases that exist.
+ * Refused if the caller must find the primaries again. The ID has the name of the caller, because
+ * the call may arrive through a relay.
  */
 export const LOCK = call(
   CallKind.Lock,
-  struct({ number: u48, waitMs: u32, ack: u8, keys: list(u32, block) }),
+  struct({ id: text, waitMs: u32, ack: u8, keys: list(u32, block) }),
   reply(locked),
 )
 
@@ -207,7 +208,7 @@ export type TrialResponse = ValueOf<typeof trialResponse>
  */
 export const TRY = call(
   CallKind.Try,
-  struct({ number: u48, trials: list(u32, trialRequest) }),
+  struct({ id: text, trials: list(u32, trialRequest) }),
   reply(list(u32, trialResponse)),
 )
 
@@ -226,7 +227,7 @@ export type LockedWrite = ValueOf<typeof lockedWrite>
  */
 export const UNLOCK = call(
   CallKind.Unlock,
-  struct({ number: u48, ack: u8, ackMs: u32, writes: list(u32, lockedWrite) }),
+  struct({ id: text, ack: u8, ackMs: u32, writes: list(u32, lockedWrite) }),
   reply(nothing),
 )
 

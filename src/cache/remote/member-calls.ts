@@ -22,10 +22,10 @@ export class MemberCalls {
     this.#calls = calls
   }
 
-  /** The request owns its bytes. `from` is the name of the caller. */
-  handle<Q, R>(call: Call<Q, R>, handler: (request: Q, respond: (response: R) => void, from: string) => void): void {
-    this.#calls.handle(call.kind, (from, body, respond) => {
-      handler(decode(call.request, body), (response) => respond?.(encode(call.response, response)), from.name)
+  /** The request owns its bytes. */
+  handle<Q, R>(call: Call<Q, R>, handler: (request: Q, respond: (response: R) => void) => void): void {
+    this.#calls.handle(call.kind, (_from, body, respond) => {
+      handler(decode(call.request, body), (response) => respond?.(encode(call.response, response)))
     })
   }
 
