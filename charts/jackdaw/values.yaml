@@ -7,20 +7,20 @@
 enabled: true
 
 # -- Name of the application in labels and in the names of objects. Empty: `jackdaw`, or the alias in
-# a parent chart. It cannot be changed later.
+# a parent chart. It selects the pods, so it must differ between aliases and cannot be changed later.
 nameOverride: ""
 
 # -- Name of all objects of this release. Empty: the name of the release, followed by that of the
 # application if it does not contain it.
 fullnameOverride: ""
 
-# -- Labels of all objects and pods.
+# -- Labels of all objects and pods, except the claims of `persistence`.
 commonLabels: {}
 
 # -- Number of pods. With a single pod, each update interrupts the service and empties the cache.
 replicaCount: 3
 
-# -- Number of pods that store each entry: its primary and its replicas. With 1, the entries of a
+# -- Number of pods that store each entry: its primary and its replicas, 1 to 6. With 1, the entries of a
 # crashed pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then
 # answers all reads itself.
 copies: 2
@@ -117,7 +117,8 @@ auth:
   # `NAME-auth`, and upgrades keep it. `helm template` and Argo CD would generate a new one each time:
   # give them `auth.existingSecret`.
   enabled: false
-  # -- The password, without white space. It is stored in the secret `NAME-auth`.
+  # -- The password, in quotes and without white space. It is stored in the secret `NAME-auth`. This
+  # value and the two secrets require a login even if `auth.enabled` is false. Set only one of them.
   password: ""
   # -- Existing secret with the password.
   existingSecret: ""

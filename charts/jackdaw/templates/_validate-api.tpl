@@ -4,7 +4,7 @@
 {{- define "jackdaw.validateNames" -}}
 {{- $name := include "jackdaw.fullname" . -}}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" $name) -}}
-{{- fail (printf "the release name is %s, which results in the object name %s, but the name of a Service must have only lower-case letters, digits and hyphens, and begin with a letter: choose another release name, or set fullnameOverride" .Release.Name $name) -}}
+{{- fail (printf "the release name is %s, which results in the object name %s, but the name of a Service must have only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride" .Release.Name $name) -}}
 {{- end -}}
 {{- $word := "[a-z0-9]+((\\.|_{1,2}|-+)[a-z0-9]+)*" -}}
 {{- if not (regexMatch (printf "^([A-Za-z0-9.-]+(:[0-9]+)?/)?%s(/%s)*$" $word $word) .Values.image.repository) -}}

@@ -40,6 +40,10 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- range $name := list "password" "existingSecret" "usersSecret" -}}
 {{- if get $.Values.auth $name -}}{{- $given = append $given (printf "auth.%s" $name) -}}{{- end -}}
 {{- end -}}
+{{- $foreign := (.Values.global).redis -}}
+{{- if and (not $given) (ternary $foreign dict (kindIs "map" $foreign)).password -}}
+{{- fail "global.redis.password is set, but this chart does not read it: set auth.password or auth.existingSecret" -}}
+{{- end -}}
 {{- if gt (len $given) 1 -}}
 {{- fail (printf "%s are set, but clients can have only one kind of login: set one of them" (join " and " $given)) -}}
 {{- end -}}

@@ -8,5 +8,5 @@ metadata:
   labels:
     {{- include "jackdaw.labels" . | nindent 4 }}
 data:
-  password: {{ coalesce .Values.auth.password $kept (randAlphaNum 32) | include "jackdaw.plain" | b64enc }}
+  password: {{ coalesce .Values.auth.password $kept (randAlphaNum 32) | b64enc }}
 {{- end }}

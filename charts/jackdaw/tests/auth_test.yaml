@@ -47,13 +47,13 @@ tests:
         - { apiVersion: v1, kind: Secret, metadata: { name: jackdaw-auth, namespace: caches }, data: { password: a2VwdA== } }
     asserts:
       - equal: { path: data.password, value: kept, decodeBase64: true }
-  - it: replaces the password by a given one, also by a number
+  - it: replaces the password by a given one
     template: templates/auth-secret.yaml
     set:
-      auth.password: 123456789012
+      auth.password: "012345"
     kubernetesProvider: *installed
     asserts:
-      - equal: { path: data.password, value: "123456789012", decodeBase64: true }
+      - equal: { path: data.password, value: "012345", decodeBase64: true }
   - it: gives the password of an existing secret to the pods, the test and the backup
     set:
       auth: { existingSecret: application, existingSecretPasswordKey: redis-password }

@@ -87,6 +87,11 @@ tests:
       auth: { password: secret, usersSecret: users }
     asserts:
       - failedTemplate: { errorPattern: '^auth.password and auth.usersSecret are set' }
+  - it: rejects the password of another chart, which would leave the cache open
+    set:
+      global.redis.password: secret
+    asserts:
+      - failedTemplate: { errorPattern: '^global.redis.password is set' }
   - it: rejects enabled=false in a parent chart without a condition
     set:
       enabled: false
