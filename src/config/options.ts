@@ -158,6 +158,8 @@ function unknownFlag(flag: string): ConfigError {
 }
 
 function refuseContradictions(options: Options, machine: Machine): void {
+  if (options.ack !== 'local' && options.replicas === 0)
+    throw new ConfigError(`ack is "${options.ack}", but replicas is 0: every write would fail`)
   refuseDiscovery(options, machine)
   refuseEqualPorts(options)
   refuseKeys(options)
@@ -199,8 +201,6 @@ function refuseContradictions(options: Options, machine: Machine): void {
 
 function refuseDiscovery(options: Options, machine: Machine): void {
   const { discovery, dnsName, seeds, host, advertiseHost } = options
-  if (options.ack !== 'local' && options.replicas === 0)
-    throw new ConfigError(`ack is "${options.ack}", but replicas is 0: every write would fail`)
   if (discovery === 'static' && seeds.length === 0)
     throw new ConfigError('discovery is "static", but seeds is empty: give at least one seed')
   if (discovery !== 'static' && seeds.length > 0) {

@@ -289,6 +289,7 @@ test('contradicting options are rejected', () => {
     'app=jackdaw',
   ]
   const cases: [argv: string[], sentence: string][] = [
+    [['--ack', 'replica', '--replicas', '0'], 'ack is "replica", but replicas is 0'],
     [['--discovery', 'static'], 'discovery is "static", but seeds is empty'],
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
