@@ -2,8 +2,7 @@
  * CLIENT: settings of this connection, and commands on the connections of all members.
  */
 
-import { AckMode, MAX_STALE_MS } from '../../../../cache/operation.ts'
-import { tableOf } from '../../../../lib/codes.ts'
+import { ACK_MODES, MAX_STALE_MS } from '../../../../cache/operation.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'
 import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
 import type { RespServerState, Session } from '../../session/session.ts'
@@ -22,8 +21,6 @@ const MAX_PAUSE_MS = 60_000
 
 const PLAIN: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
-
-const ACK_WORDS = tableOf(AckMode, { Local: 'local', Replica: 'replica', All: 'all' })
 
 const HELP = [
   'ACK [LOCAL|REPLICA|ALL]',
@@ -225,13 +222,10 @@ function readSwitch(args: Arguments, i: number): boolean {
 
 function acknowledge({ args, session, reply }: Call): void {
   if (args.count === 2) {
-    reply.text(ACK_WORDS[session.ack] as string)
+    for (const [word, mode] of ACK_MODES) if (mode === session.ack) reply.text(word)
     return
   }
-  const ack =
-    args.count === 3
-      ? Object.values(AckMode).find((mode) => args.is(2, (ACK_WORDS[mode] as string).toUpperCase()))
-      : undefined
+  const ack = args.count === 3 ? [...ACK_MODES].find(([word]) => args.is(2, word.toUpperCase()))?.[1] : undefined
   if (ack === undefined) throw new ReplyError(SYNTAX_ERROR)
   session.ack = ack
   reply.ok()
