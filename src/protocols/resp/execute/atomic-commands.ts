@@ -261,7 +261,7 @@ function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
   request.u32(commands.length)
   for (const one of commands) {
     const { args, database, script } = one
-    const words = script === undefined ? Array.from({ length: args.count }, (_, i) => args.bytes(i)) : keysOf(one)
+    const words = script === undefined ? args.words() : keysOf(one)
     request.u8(database).block(script?.encode() ?? NO_BYTES)
     request.u32(words.length)
     for (const word of words) request.block(word)
@@ -286,7 +286,7 @@ function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
       const start = reader.skip(length)
       args.add(start, start + length)
     }
-    const keys = (): Buffer[] => Array.from({ length: args.count }, (_, i) => args.bytes(i))
+    const keys = (): Buffer[] => args.words()
     const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
     commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
   }

@@ -398,7 +398,7 @@ const CALL_SCRIPT = Buffer.from('return redis.pcall(unpack(ARGV))')
 /** A command on all keys joins a unit as a script, which brings its user along to the primary. */
 function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['script']> {
   return (args, session) => {
-    const words = Array.from({ length: args.count }, (_, i) => args.bytes(i))
+    const words = args.words()
     return { session, script: CALL_SCRIPT, isSha: false, keys: [], args: words, readOnly: !writes }
   }
 }

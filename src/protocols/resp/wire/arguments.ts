@@ -38,6 +38,11 @@ export class Arguments {
     return this.buffer.subarray(this.#starts[i], this.#ends[i])
   }
 
+  /** Views of all arguments, including the name of the command. */
+  words(): Buffer[] {
+    return Array.from({ length: this.count }, (_, i) => this.bytes(i))
+  }
+
   copy(i: number): Buffer {
     return Buffer.from(this.bytes(i))
   }

@@ -193,7 +193,7 @@ const read: AtomicCommand = {
   timeoutMs: (args) => readOptions(args).timeoutMs,
   pin: (args, { cache, clock }, done) => {
     const { keysAt, streams } = readOptions(args)
-    const words = Array.from({ length: args.count }, (_, i) => args.bytes(i))
+    const words = args.words()
     const open = [...words.keys()].filter((i) => i >= keysAt + streams && args.is(i, '$'))
     if (open.length === 0) return done(null, args)
     executeInParallel(
