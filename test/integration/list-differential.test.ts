@@ -1,6 +1,8 @@
 /** Random commands on lists: replies must be equal to those of redis-server. */
+
 import { suite } from 'uvu'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { pick } from '../support/pick.ts'
 import type { Argument } from '../support/raw-resp.ts'
 import { compareWithRedis } from '../support/redis-twin.ts'
 import { missing, skipIf } from '../support/skip.ts'
@@ -20,21 +22,21 @@ class ListCommands {
 
   next(): Argument[] {
     const grows = Math.floor(this.#made++ / PHASE) % 2 === 0
-    const key = this.#pick(KEYS)
+    const key = pick(this.#random, KEYS)
     switch (this.#below(20)) {
       case 0:
       case 1:
       case 2:
       case 3:
         return grows
-          ? [this.#pick(['LPUSH', 'RPUSH']), key, ...this.#elements(30)]
-          : [this.#pick(['LPOP', 'RPOP']), key, this.#number(60)]
+          ? [pick(this.#random, ['LPUSH', 'RPUSH']), key, ...this.#elements(30)]
+          : [pick(this.#random, ['LPOP', 'RPOP']), key, this.#number(60)]
       case 4:
-        return [this.#pick(['LPUSH', 'RPUSH', 'LPUSHX', 'RPUSHX']), key, ...this.#elements(3)]
+        return [pick(this.#random, ['LPUSH', 'RPUSH', 'LPUSHX', 'RPUSHX']), key, ...this.#elements(3)]
       case 5:
-        return [this.#pick(['LPOP', 'RPOP']), key]
+        return [pick(this.#random, ['LPOP', 'RPOP']), key]
       case 6:
-        return [this.#pick(['LPOP', 'RPOP']), key, this.#number(6)]
+        return [pick(this.#random, ['LPOP', 'RPOP']), key, this.#number(6)]
       case 7:
         return ['LLEN', key]
       case 8:
@@ -46,7 +48,7 @@ class ListCommands {
         return ['LSET', key, this.#position(), this.#element()]
       case 12:
       case 13:
-        return ['LINSERT', key, this.#pick(['BEFORE', 'after']), this.#element(), this.#element()]
+        return ['LINSERT', key, pick(this.#random, ['BEFORE', 'after']), this.#element(), this.#element()]
       case 14:
         return ['LREM', key, String(this.#below(7) - 3), this.#element()]
       case 15:
@@ -57,34 +59,34 @@ class ListCommands {
         return ['LPOS', key, this.#element(), ...this.#options()]
       case 17:
         return this.#below(2) === 0
-          ? ['RPOPLPUSH', key, this.#pick(KEYS)]
-          : ['LMOVE', key, this.#pick(KEYS), this.#side(), this.#side()]
+          ? ['RPOPLPUSH', key, pick(this.#random, KEYS)]
+          : ['LMOVE', key, pick(this.#random, KEYS), this.#side(), this.#side()]
       case 18:
         return [
           'LMPOP',
-          this.#pick(['1', '2', '2', '3', '0']),
+          pick(this.#random, ['1', '2', '2', '3', '0']),
           key,
-          this.#pick(KEYS),
+          pick(this.#random, KEYS),
           this.#side(),
           'COUNT',
           this.#number(8),
         ]
       default:
         return this.#below(50) === 0
-          ? [this.#pick(['DEL', 'SET']), key, ...this.#elements(1)]
+          ? [pick(this.#random, ['DEL', 'SET']), key, ...this.#elements(1)]
           : ['LRANGE', key, '0', '-1']
     }
   }
 
   #side(): string {
-    return this.#pick(['LEFT', 'right'])
+    return pick(this.#random, ['LEFT', 'right'])
   }
 
   #options(): string[] {
     const options: string[] = []
     if (this.#below(2) === 0) options.push('RANK', String(this.#below(9) - 4))
     if (this.#below(2) === 0) options.push('COUNT', String(this.#below(5) - 1))
-    if (this.#below(3) === 0) options.push('MAXLEN', this.#pick(['0', '1', '10', '300', '-1', 'x']))
+    if (this.#below(3) === 0) options.push('MAXLEN', pick(this.#random, ['0', '1', '10', '300', '-1', 'x']))
     return options
   }
 
@@ -100,15 +102,11 @@ class ListCommands {
   }
 
   #position(): string {
-    return String(this.#pick([this.#below(10), this.#below(2000)]) * this.#pick([1, -1]))
+    return String(pick(this.#random, [this.#below(10), this.#below(2000)]) * pick(this.#random, [1, -1]))
   }
 
   #number(limit: number): string {
     return String(this.#below(limit))
-  }
-
-  #pick<T>(list: readonly T[]): T {
-    return list[this.#below(list.length)] as T
   }
 
   #below(limit: number): number {

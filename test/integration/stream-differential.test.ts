@@ -1,6 +1,8 @@
 /** Random commands on streams: replies must be equal to those of redis-server. */
+
 import { suite } from 'uvu'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { pick } from '../support/pick.ts'
 import type { Argument } from '../support/raw-resp.ts'
 import { RedisTwin } from '../support/redis-twin.ts'
 import { missing, skipIf } from '../support/skip.ts'
@@ -23,8 +25,8 @@ class StreamCommands {
 
   next(): Argument[] {
     const grows = Math.floor(this.#made++ / PHASE) % 2 === 0
-    const key = this.#pick(KEYS)
-    const count = this.#pick([[], ['COUNT', String(this.#below(6) - 1)], ['COUNT', '40']])
+    const key = pick(this.#random, KEYS)
+    const count = pick(this.#random, [[], ['COUNT', String(this.#below(6) - 1)], ['COUNT', '40']])
     switch (this.#below(16)) {
       case 0:
         return ['XLEN', key]
@@ -33,7 +35,15 @@ class StreamCommands {
       case 2:
         return ['XREVRANGE', key, this.#bound(), this.#bound(), ...count]
       case 3:
-        return ['XREAD', ...count, 'STREAMS', key, this.#pick(KEYS), this.#id(), this.#pick(['$', this.#id()])]
+        return [
+          'XREAD',
+          ...count,
+          'STREAMS',
+          key,
+          pick(this.#random, KEYS),
+          this.#id(),
+          pick(this.#random, ['$', this.#id()]),
+        ]
       case 4:
       case 5:
         return ['XDEL', key, ...Array.from({ length: 1 + this.#below(grows ? 3 : 60) }, () => this.#id())]
@@ -41,15 +51,15 @@ class StreamCommands {
         return grows ? ['XLEN', key] : ['XTRIM', key, ...this.#trim()]
       case 7:
         if (grows || this.#below(30) > 0) return ['TYPE', key]
-        return this.#pick([
+        return pick(this.#random, [
           ['DEL', key],
-          ['COPY', key, this.#pick(KEYS), 'REPLACE'],
+          ['COPY', key, pick(this.#random, KEYS), 'REPLACE'],
         ])
       case 8:
         return ['XADD', key, 'NOMKSTREAM', '*', ...this.#fields()]
       default: {
         const ms = this.#nowMs - this.#below(2)
-        const id = this.#pick([`${ms}`, `${ms}-*`, `${ms}-*`, `${ms}-${this.#below(3)}`, `${ms}-${MAX}`])
+        const id = pick(this.#random, [`${ms}`, `${ms}-*`, `${ms}-*`, `${ms}-${this.#below(3)}`, `${ms}-${MAX}`])
         return ['XADD', key, ...(grows || this.#below(9) > 0 ? [] : this.#trim()), id, ...this.#fields()]
       }
     }
@@ -60,26 +70,22 @@ class StreamCommands {
   }
 
   #trim(): string[] {
-    const exact = this.#pick([[], ['=']])
+    const exact = pick(this.#random, [[], ['=']])
     return this.#below(2) === 0 ? ['MAXLEN', ...exact, String(this.#below(400))] : ['minid', ...exact, this.#id()]
   }
 
   #id(): string {
-    const ms = this.#nowMs - this.#below(this.#pick([10, 700]))
-    return this.#below(50) === 0 ? '0' : this.#pick([`${ms}`, `${ms}-${this.#below(2)}`, `${ms}-${MAX}`])
+    const ms = this.#nowMs - this.#below(pick(this.#random, [10, 700]))
+    return this.#below(50) === 0 ? '0' : pick(this.#random, [`${ms}`, `${ms}-${this.#below(2)}`, `${ms}-${MAX}`])
   }
 
   #bound(): string {
-    return this.#pick(['-', '+', this.#id(), this.#id(), `(${this.#id()}`])
+    return pick(this.#random, ['-', '+', this.#id(), this.#id(), `(${this.#id()}`])
   }
 
   #fields(): string[] {
     const word = (): string => 'x'.repeat(this.#below(this.#below(100) === 0 ? 3000 : 20))
     return Array.from({ length: 2 + 2 * this.#below(3) }, word)
-  }
-
-  #pick<T>(list: readonly T[]): T {
-    return list[this.#below(list.length)] as T
   }
 
   #below(limit: number): number {

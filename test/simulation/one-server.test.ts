@@ -1,4 +1,5 @@
 /** The standalone port is one server, whichever member a client has reached. */
+import { pick } from '../support/pick.ts'
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -29,10 +30,6 @@ function start(...options: ConstructorParameters<typeof SimulatedResp>): Simulat
 test.after.each(async () => {
   for (const scene of scenes.splice(0)) await scene.close()
 })
-
-function pick<T>(random: SeededRandom, items: readonly T[]): T {
-  return items[randomBelow(random, items.length)] as T
-}
 
 /** The reply, with the channels of CHANNELS in order. */
 async function report(say: Say, command: string): Promise<string> {

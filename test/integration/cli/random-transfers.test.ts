@@ -1,9 +1,11 @@
 /** Random stores come out equal after a backup and restore, and after a move to Redis and back. */
+
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Argument, JackdawClient } from '../../../src/client/index.ts'
 import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { pick } from '../../support/pick.ts'
 import { rounds } from '../../support/rounds.ts'
 import { missing, skipIf } from '../../support/skip.ts'
 import { Peer } from './peer.ts'
@@ -16,10 +18,6 @@ const LIMITS = { maxValueBytes: 64 * KIB, connectionBytes: 384 * KIB }
 const DATABASES = [0, 1, 15]
 const SCORES = [0, 1.5, -1e-7, 1e300, 2 ** 53, 'inf', '-inf']
 const EXPIRIES = [null, null, 4_000_000_000_123, '9000000000000000000']
-
-function pick<Item>(random: Random, items: readonly Item[]): Item {
-  return items[randomBelow(random, items.length)] as Item
-}
 
 /** Numbers, text or any bytes, of lengths around the limits of the encodings. */
 function randomBytes(random: Random, maxBytes: number): Buffer {
