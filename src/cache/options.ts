@@ -95,8 +95,8 @@ export const MAX_COPIED_COLLECTION_BYTES = 4096
  */
 export const MAX_TRIAL_ROUNDS = 16
 /**
- * Commands on one collection that get a guess in one run: this many, and so many more for each
- * result that is known. Higher: fewer rounds, and more commands are tried in vain.
+ * One run guesses up to `MIN_GUESSES + GUESS_GROWTH * known results` commands on a collection.
+ * Higher: fewer rounds, and more commands are tried in vain.
  */
 export const MIN_GUESSES = 64
 export const GUESS_GROWTH = 3

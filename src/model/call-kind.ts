@@ -67,11 +67,11 @@ export const CallKind = {
   Unlock: 33,
   Export: 35,
   Count: 36,
-  Try: 43,
   InvalidateTags: 39,
   MemberStats: 40,
   Decommission: 41,
   Removal: 42,
+  Try: 43,
 
   // Observability. The bodies are JSON.
 

@@ -88,7 +88,7 @@ export class SlotLocks {
     calls.handle(UNLOCK, (request, respond) => this.unlock(request, respond))
   }
 
-  /** See `LOCK`. Also for this member. */
+  /** Handles `LOCK`. Transactions of this member call it directly. */
   lock({ id, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
     const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))
@@ -167,7 +167,7 @@ export class SlotLocks {
     }
   }
 
-  /** See `TRY`. Also for this member. */
+  /** Handles `TRY`. Transactions of this member call it directly. */
   try({ id, trials }: ValueOf<typeof TRY.request>): ValueOf<typeof TRY.response> {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
@@ -229,7 +229,7 @@ export class SlotLocks {
     return this.#context.ownership.write(entry.setValue(buffer, start, end), slot, undefined, delta)
   }
 
-  /** See `UNLOCK`. Also for this member. */
+  /** Handles `UNLOCK`. Transactions of this member call it directly. */
   unlock({ id, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context

@@ -90,11 +90,12 @@ export class UserCache {
     return this.#cache.database
   }
 
-  /** How old the data of a read may be if the client names no limit. */
+  /** When a write is acknowledged if the client names no mode. */
   get ack(): Cache['ack'] {
     return this.#cache.ack
   }
 
+  /** How old the data of a read may be if the client names no limit. */
   get maxStaleMs(): number {
     return this.#cache.maxStaleMs
   }

@@ -428,8 +428,7 @@ export class RespServer {
     })
   }
 
-  /** Closes up to `count` connections that have no command in progress. */
-  /** Connections that were ended have none. O(connections). */
+  /** Counts the subscriptions of the connections that are not ended. O(connections). */
   #subscriptionCount(): number {
     let count = 0
     for (const { ended, session } of this.#connections.values()) if (!ended) count += session.subscriptions
@@ -441,7 +440,10 @@ export class RespServer {
       if (connection.quiet && connection.session.subscriptions > 0) connection.end()
   }
 
-  /** Closes at most `count`, and spares workers that have just got a job. `null`: closes all. */
+  /**
+   * Closes up to `count` connections that have no command in progress, except workers that have
+   * just popped a job. `null` closes all of them, also those workers.
+   */
   #closeQuietConnections(count: number | null): void {
     const nowMs = this.#options.clock.now()
     let left = count ?? Number.POSITIVE_INFINITY

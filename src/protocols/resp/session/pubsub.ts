@@ -35,7 +35,7 @@ const SMALL_BYTES = 4096
 const RECEIVER_BYTES = 8
 const MAX_WAITING_BYTES = 16 * 1024 * 1024
 
-/** What a receiver has subscribed to: a pattern, or a channel of one of both kinds. */
+/** What a receiver has subscribed to: a pattern, a channel or a shard channel. */
 type Via = Buffer | ChannelKind
 export type ChannelKind = 'channel' | 'shard'
 

@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../../lib/clock.ts'
 import { bool, nothing, struct, text, u32 } from '../../../lib/layout.ts'
 import { CallKind } from '../../../model/call-kind.ts'
 
-/** Common clients connect again within 300 ms. Higher: publishers wait longer for the others. */
+/** Longest wait for subscribers to reconnect. Higher: fewer missed messages, longer pauses. */
 export const HOLD_MS = 500
 const POLL_MS = 10
 
