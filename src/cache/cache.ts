@@ -269,6 +269,9 @@ export interface Cache {
   /** Milliseconds since 1970 by the clock that decides about expiry. */
   readonly nowMs: number
 
+  /** How far the times of versions and removals are ahead of `nowMs`. Usually 0. */
+  readonly stampLeadMs: number
+
   /** The `error` of an outcome becomes the error of `done`. */
   execute(operation: Operation, done: Done<Outcome>): void
 

@@ -104,6 +104,10 @@ export class Database implements Cache {
     return this.#hybrid.physicalMs()
   }
 
+  get stampLeadMs(): number {
+    return this.#hybrid.leadMs
+  }
+
   select(database: number): Cache {
     this.#selected[database] ??= new Database(this.#cache, database, this.#selected)
     return this.#selected[database]

@@ -2,40 +2,42 @@
  * Hybrid logical clock (Kulkarni et al., 2014) for all versions, terms and expiry times of one
  * member.
  *
- * Physical time is monotonic time plus an offset, so changes of the wall clock have no direct
- * effect (see cluster-time.ts). Stamps of other members are always accepted, but they move this
- * clock at most `MAX_LEAD_MS` ahead of physical time. A member with a wrong clock therefore does
- * not affect the others. `nextAbove` returns a stamp above a given one without moving the clock.
+ * It has two times. Both are monotonic time plus an offset, so changes of the wall clock have no
+ * direct effect.
+ *
+ * - Physical time follows cluster time (`cluster-time.ts`), and decides about expiry.
+ * - Stamp time is the time of new stamps. Usually it is physical time. But it does not step back,
+ *   and it jumps to any stamp that is more than `MAX_LEAD_MS` ahead. So it is the same on members
+ *   that hear each other, and the difference of two stamps is never much less than the time between
+ *   them. Checkpoints, watermarks and invalidation rules rely on that.
  */
 import type { Clock } from '../lib/clock.ts'
-import { compareStamps, MAX_COUNTER, type Stamp } from './version.ts'
+import { MAX_COUNTER, type Stamp } from './version.ts'
 
-/** How far stamps of other members can move this clock ahead of physical time, in ms. */
+/** How far new stamps can be ahead of stamp time, in ms. Meanwhile only their counter rises. */
 export const MAX_LEAD_MS = 500
 /** The largest difference between the clocks of two synchronized members. */
 export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
+/** No clock is wrong by a hundred years. Following such a stamp could use up all 48 bits. */
+const MAX_JUMP_MS = 100 * 365 * 86_400_000
 
 export class HybridClock {
   /** The largest measured difference to the clock of another member. */
   skewMs: number = MAX_LEAD_MS
-  /** How far this clock is ahead of a member that keeps an earlier time. Usually 0. */
-  aheadMs = 0
-  /** Whether the clock was compared with those of other members. */
-  settled = false
+  /** False while the clock of a new member has not been compared with those of the others. */
+  settled = true
   readonly #clock: Clock
   #offsetMs: number
   /** Physical time after a small step back, until the clock has reached it again. */
   #heldMs = 0
-  readonly #maxLeadMs: number
+  /** Stamp time is not below monotonic time plus this. */
+  #leadingOffsetMs = Number.NEGATIVE_INFINITY
   #ms = 0
   #counter = 0
-  #raisedCounter: number
 
-  constructor(clock: Clock, maxLeadMs: number = MAX_LEAD_MS) {
+  constructor(clock: Clock) {
     this.#clock = clock
     this.#offsetMs = clock.wallMs() - clock.now()
-    this.#maxLeadMs = maxLeadMs
-    this.#raisedCounter = clock.wallMs() & MAX_COUNTER
   }
 
   /** Milliseconds since 1970 by this clock. Expiry is compared with it. */
@@ -44,42 +46,59 @@ export class HybridClock {
     return ms > this.#heldMs ? ms : this.#heldMs
   }
 
+  /** Stamp time, in ms since 1970. The ages of stamps are measured against it. */
+  stampMs(): number {
+    const physical = this.physicalMs()
+    return this.#leadingOffsetMs > this.#offsetMs
+      ? Math.max(physical, Math.floor(this.#clock.turn() + this.#leadingOffsetMs))
+      : physical
+  }
+
+  /** Stamp time minus monotonic time. */
+  get stampOffsetMs(): number {
+    return Math.max(this.#offsetMs, this.#leadingOffsetMs)
+  }
+
+  /** Stamp time minus physical time. 0 unless a clock has stepped back or was wrong. */
+  get leadMs(): number {
+    return Math.round(this.stampOffsetMs - this.#offsetMs)
+  }
+
   /**
    * The time for a forwarded request. The receiver passes it (`pass`), so the writes of the request
    * get later versions. 1 until the clock has settled.
    */
   sentMs(): number {
-    return this.settled ? this.physicalMs() : 1
+    return this.settled ? this.stampMs() : 1
   }
 
-  /** Moves the clock above all stamps with these milliseconds, within the limit. */
+  /** Moves the clock above all stamps with these milliseconds. */
   pass(ms: number): void {
     if (ms >= this.#ms) this.observe({ ms, counter: MAX_COUNTER })
   }
 
-  /** Physical time at a time of the monotonic clock. */
-  physicalAt(clockMs: number): number {
-    return Math.floor(clockMs + this.#offsetMs)
-  }
-
   /**
    * Sets the offset between physical and monotonic time. After a step back of up to `MAX_LEAD_MS`,
-   * the clock waits, so that expired entries stay expired. A longer step has effect at once. New
-   * stamps are always above earlier ones.
+   * the clock waits, so that expired entries stay expired. A longer step has effect at once, but
+   * not on stamp time.
    */
   follow(offsetMs: number): void {
     if (offsetMs === this.#offsetMs) return
-    const beforeMs = this.physicalMs()
+    const [beforeMs, stampMs] = [this.physicalMs(), this.current().ms]
     this.#offsetMs = offsetMs
     this.#heldMs = 0
     const backMs = beforeMs - this.physicalMs()
-    if (backMs > 0 && backMs <= this.#maxLeadMs) this.#heldMs = beforeMs
+    if (backMs > 0 && backMs <= MAX_LEAD_MS) this.#heldMs = beforeMs
+    this.#jumpTo(stampMs)
   }
 
-  /** The last stamp, or physical time if that is later. All later stamps are above it. */
+  /**
+   * The last stamp, or stamp time if that is later and the clock has settled. All later stamps are
+   * above it.
+   */
   current(): Stamp {
-    const physical = this.physicalMs()
-    return physical > this.#ms ? { ms: physical, counter: 0 } : { ms: this.#ms, counter: this.#counter }
+    const ms = this.settled ? this.stampMs() : 0
+    return ms > this.#ms ? { ms, counter: 0 } : { ms: this.#ms, counter: this.#counter }
   }
 
   /** A new stamp above all earlier ones of this clock. */
@@ -88,29 +107,22 @@ export class HybridClock {
     return { ms: this.#ms, counter: this.#counter }
   }
 
-  /**
-   * A new stamp that is also above `floor`. If `floor` is too far ahead, the clock does not follow
-   * it.
-   */
+  /** A new stamp that is also above `floor`. */
   nextAbove(floor: Stamp): Stamp {
-    this.observe(floor)
-    const { ms, counter } = this.next()
-    const stamp = { ms, counter }
-    raiseAbove(stamp, floor)
+    const stamp = { ms: 0, counter: 0 }
+    this.stamp(stamp, floor, null)
     return stamp
   }
 
-  /**
-   * Writes a new stamp into `target`, above `floor` and `replaced` (see `nextAbove`). Allocates
-   * nothing.
-   */
+  /** Writes a new stamp into `target`, above `floor` and `replaced`. Allocates nothing. */
   stamp(target: { ms: number; counter: number }, floor: Stamp, replaced: Stamp | null): void {
+    this.observe(floor)
     if (replaced !== null) this.observe(replaced)
     this.#advance()
     target.ms = this.#ms
     target.counter = this.#counter
-    this.#raise(target, floor)
-    if (replaced !== null) this.#raise(target, replaced)
+    raiseAbove(target, floor)
+    if (replaced !== null) raiseAbove(target, replaced)
   }
 
   /** Writes the stamp `ms`, or the next one above `floor` and `replaced`. */
@@ -121,30 +133,23 @@ export class HybridClock {
     if (replaced !== null) raiseAbove(target, replaced)
   }
 
-  /** Moves the clock above a stamp of another member, within the limit. */
+  /** Moves the clock above a stamp of another member or process. */
   observe(stamp: Stamp): void {
     if (stamp.ms < this.#ms || (stamp.ms === this.#ms && stamp.counter <= this.#counter)) return
-    if (stamp.ms > this.physicalMs() + this.#maxLeadMs) return
+    if (stamp.ms > this.physicalMs() + MAX_JUMP_MS) return
     this.#ms = stamp.ms
     this.#counter = stamp.counter
+    this.#jumpTo(stamp.ms)
   }
 
-  /**
-   * Like `raiseAbove`, for a floor that the clock does not follow. The next stamp after it would be
-   * the same each time, and name two values of a key if the first one is lost. So the counter comes
-   * from a sequence, which begins elsewhere in each process.
-   */
-  #raise(stamp: { ms: number; counter: number }, floor: Stamp): void {
-    if (compareStamps(stamp, floor) > 0) return
-    this.#raisedCounter = (this.#raisedCounter + 1) & MAX_COUNTER
-    stamp.ms = this.#raisedCounter > floor.counter ? floor.ms : floor.ms + 1
-    stamp.counter = this.#raisedCounter
+  #jumpTo(ms: number): void {
+    if (ms > this.stampMs() + MAX_LEAD_MS) this.#leadingOffsetMs = ms - this.#clock.turn()
   }
 
   #advance(): void {
-    const physical = this.physicalMs()
-    if (physical > this.#ms) {
-      this.#ms = physical
+    const ms = this.stampMs()
+    if (ms > this.#ms) {
+      this.#ms = ms
       this.#counter = 0
     } else if (this.#counter < MAX_COUNTER) {
       this.#counter++

@@ -1,16 +1,15 @@
 /**
  * Time history: tells which stamps are certainly older than a span of monotonic time.
  *
- * Stamps come from cluster time, which can step. A stamp that was created within the span is not
- * below the earliest value that cluster time had in it. After a step forward, earlier stamps
- * therefore keep their age. After a step back, they count as new until the time is reached again.
+ * Stamp time can jump forward (`hybrid-clock.ts`). A stamp that was created within the span is not
+ * below the earliest value that stamp time had in it, so earlier stamps keep their age.
  * Nothing is known about the time before the first record, so a new process finds no old stamps.
  */
 
 interface Period {
   /** In monotonic time. It ends where the next period begins. */
   readonly fromMs: number
-  /** Cluster time minus monotonic time. */
+  /** Stamp time minus monotonic time. */
   readonly offsetMs: number
 }
 
@@ -31,7 +30,7 @@ export class TimeHistory {
   }
 
   /**
-   * The earliest cluster time of the `spanMs` before the monotonic time `nowMs`. Minus infinity if
+   * The earliest stamp time of the `spanMs` before the monotonic time `nowMs`. Minus infinity if
    * the history is shorter. O(changes of the offset in the span).
    */
   earliestMs(nowMs: number, spanMs: number): number {

@@ -33,6 +33,7 @@ export class ClockSync {
   constructor(parts: ClockSyncOptions) {
     this.#parts = parts
     this.#time = new ClusterTime(parts.clock.now(), parts.clock.wallMs())
+    parts.hybrid.settled = false
   }
 
   /** Until this is true, the member creates no stamps. */
@@ -67,7 +68,6 @@ export class ClockSync {
       met: membership.joined,
       alone,
     })
-    hybrid.settled = this.settled
     hybrid.skewMs = Math.max(this.#time.stats().spreadMs, hybrid.skewMs * SKEW_DECAY)
     const { own } = this.#time
     if (own.offsetMs !== this.#toldMs || change !== null) {
@@ -75,13 +75,8 @@ export class ClockSync {
       hybrid.follow(own.offsetMs)
       membership.setClock(own)
     }
-    if (this.settled) {
-      // Without a majority, as with two members, another member can keep an earlier time.
-      const behind = peers.filter((peer) => peer.settled && peer.clockOffsetMs < own.offsetMs - AGREEMENT_MS)
-      const earliestMs = Math.min(own.offsetMs, ...behind.map((peer) => peer.clockOffsetMs))
-      history.record(nowMs, earliestMs)
-      hybrid.aheadMs = own.offsetMs - earliestMs
-    }
+    hybrid.settled = this.settled
+    if (this.settled) history.record(nowMs, hybrid.stampOffsetMs)
     if (change !== null) this.#log(change)
   }
 

@@ -198,6 +198,7 @@ export class Node {
         evictionPolicy: options.evictionPolicy,
         tombstoneMs,
         agedMs: (_nowMs, ageMs) => history.earliestMs(clock.now(), ageMs),
+        leadMs: () => this.#hybrid.leadMs,
         onTagInvalidated: (entry, slot) => {
           this.#noteRemoval(entry)
           this.#replication.onEntryInvalidated(entry, slot)
@@ -244,6 +245,7 @@ export class Node {
           key,
           this.#replication.lostMs(slotOf(key, 0, key.length)),
           this.#hybrid.physicalMs(),
+          this.#hybrid.leadMs,
         ),
       decommission: () => this.leave(true),
       registeredChanged: () => this.#seed(),
@@ -437,6 +439,7 @@ export class Node {
   restored(): void {
     this.#members.isRestored = this.#store.highestStamp.ms > 0
     this.#hybrid.observe(this.#store.highestStamp)
+    this.#hybrid.observe(this.#store.rules.highest)
     this.#replication.restored()
   }
 
@@ -445,14 +448,14 @@ export class Node {
     return { replication: this.#replication, membership: this.#membership, store: this.#store }
   }
 
-  /** Remembers why an entry was removed. */
+  /** Remembers why an entry was removed, and when in stamp time. */
   #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
-    const nowMs = this.#hybrid.physicalMs()
-    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
-    if (expiresAtMs === INVALIDATED) this.#removed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
-    else if (!tombstone)
-      this.#removed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+    const hybrid = this.#hybrid
+    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
+    if (expiresAtMs === INVALIDATED) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
+    else if (!tombstone && isExpired) this.#removed.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
+    else if (!tombstone) this.#removed.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
     // Tombstones of expired entries have no writer.
     else if (writer !== '') this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
   }

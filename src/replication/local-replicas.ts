@@ -96,7 +96,10 @@ export class LocalReplicas implements ReceiverEvents {
     const current = receiver
     current.opened(link)
     return closeOnMalformed(link, this.#context.logger, {
-      message: (message) => current.received(message),
+      message: (message) => {
+        current.received(message)
+        this.#context.hybrid.observe(current.position)
+      },
       closed: () => current.linkClosed(link),
     })
   }
@@ -132,7 +135,7 @@ export class LocalReplicas implements ReceiverEvents {
 
   /**
    * Drops the entry that wins against `streamed`, if the primary has had it. It has evicted that
-   * entry, and written the key again after a step back of the clock.
+   * entry, and written the key again with a stamp that loses.
    */
   #dropRemoved(streamed: Entry, slot: number): boolean {
     const { store, table } = this.#context

@@ -15,8 +15,19 @@ import type { Store } from './store.ts'
  */
 const BULK_REASON_MS = 60 * 60_000
 
-/** `lostMs` is when the slot of the key was lost in a failover, or 0. O(1). */
-export function absenceOf(store: Store, removed: RemovedKeys, key: Buffer, lostMs: number, nowMs: number): Removal {
+/**
+ * `lostMs` is when the slot of the key was lost in a failover, or 0. It is in stamp time, like the
+ * result. `leadMs` is how far that is ahead of `physicalMs`. O(1).
+ */
+export function absenceOf(
+  store: Store,
+  removed: RemovedKeys,
+  key: Buffer,
+  lostMs: number,
+  physicalMs: number,
+  leadMs: number = 0,
+): Removal {
+  const nowMs = physicalMs + leadMs
   const found = new Entry()
   // An invalidated entry moves to the removed keys during this call.
   if (store.peek(key, 0, key.length, found)) {
@@ -24,7 +35,7 @@ export function absenceOf(store: Store, removed: RemovedKeys, key: Buffer, lostM
     if (found.tombstone && found.writer !== '') return { reason: 'deleted', ms: found.ms }
     // The next sweep removes such an entry, so its tag was invalidated just now.
     if (found.expiresAtMs === INVALIDATED) return { reason: 'invalidated', ms: nowMs }
-    if (found.isExpired(nowMs)) return { reason: 'expired', ms: found.expiresAtMs }
+    if (found.isExpired(physicalMs)) return { reason: 'expired', ms: found.expiresAtMs + leadMs }
   }
   const recorded = removed.find(key)
   const flushedMs = Math.max(0, store.rules.databaseMs(databaseOf(key, 0)))

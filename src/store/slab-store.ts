@@ -119,6 +119,7 @@ export class SlabStore implements Store {
   #earlierOutsider: Buffer = NO_BYTES
   readonly #tombstoneMs: number
   readonly #agedMs: (nowMs: number, ageMs: number) => number
+  readonly #leadMs: () => number
   readonly #reservedBytes: number
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
@@ -142,6 +143,7 @@ export class SlabStore implements Store {
     this.#onInvalidated = options.onInvalidated
     this.#tombstoneMs = options.tombstoneMs
     this.#agedMs = options.agedMs ?? ((nowMs, ageMs) => nowMs - ageMs)
+    this.#leadMs = options.leadMs ?? (() => 0)
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(
       arenaBytesFor(maxMemoryBytes - this.#reservedBytes),
@@ -495,7 +497,8 @@ export class SlabStore implements Store {
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
-    const more = this.#sweeper.sweep(nowMs, this.#agedMs(nowMs, this.#tombstoneMs), maxSteps, mayDrop)
+    const agedMs = this.#agedMs(nowMs, this.#tombstoneMs)
+    const more = this.#sweeper.sweep(nowMs, nowMs + this.#leadMs(), agedMs, maxSteps, mayDrop)
     const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
     if (hadEntries) this.#clearIfEmpty()
     return more || makesRoom || hasTagRules || this.hasHiddenEntries
@@ -523,13 +526,14 @@ export class SlabStore implements Store {
 
   invalidateTags(rules: readonly TagRule[], nowMs: number): void {
     const { tagRules } = this.#indexes
-    const added = rules.filter((rule) => tagRules.raise(rule, nowMs))
+    const stampMs = nowMs + this.#leadMs()
+    const added = rules.filter((rule) => tagRules.raise(rule, stampMs))
     if (added.length === 0) return
     this.log?.tagsInvalidated(added)
     // The log on disk can have any number of rules.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
-    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(Number.NEGATIVE_INFINITY, nowMs))
+    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(Number.NEGATIVE_INFINITY, stampMs))
   }
 
   forgetRules(nowMs: number, keepsOld: boolean = false): Stamp | null {

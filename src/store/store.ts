@@ -74,6 +74,8 @@ export interface StoreOptions {
    * it. Default: `nowMs - ageMs`, which is right for a clock that never steps.
    */
   readonly agedMs?: (nowMs: number, ageMs: number) => number
+  /** How far stamps are ahead of the `nowMs` of calls (`model/hybrid-clock.ts`). Default: 0. */
+  readonly leadMs?: () => number
   /**
    * Called while the store changes, so it must not call the store. The entry is valid during the
    * call.

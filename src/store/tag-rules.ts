@@ -5,7 +5,6 @@
  * another member has got, and another one which rules have been applied to the stored entries.
  */
 
-import { MAX_SKEW_MS } from '../model/hybrid-clock.ts'
 import type { Item } from '../model/item.ts'
 import { hashTags, MAX_TAGS, type TagRule, tagStamp } from '../model/tags.ts'
 import { compareStamps, type Stamp } from '../model/version.ts'
@@ -86,12 +85,10 @@ export class TagRules {
     let count = 0
     for (const { hash, ms, number, learnedMs, isReplaced } of this.#rules) {
       if (!isReplaced) {
-        // The stamp can come from a wrong clock.
-        const createdMs = Math.min(ms, learnedMs + MAX_SKEW_MS)
-        const isKept = createdMs > oldMs && this.#byHash.size <= KEPT_TAG_RULES
+        const isKept = ms > oldMs && this.#byHash.size <= KEPT_TAG_RULES
         if (isKept || number > this.applied || learnedMs > spreadMs) break
         this.#byHash.delete(hash)
-        aboveMs = Math.max(aboveMs, createdMs + 1)
+        aboveMs = Math.max(aboveMs, ms + 1)
       }
       count++
     }

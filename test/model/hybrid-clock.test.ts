@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HybridClock, MAX_LEAD_MS } from '../../src/model/hybrid-clock.ts'
-import { compareStamps, formatStamp, MAX_COUNTER, type Stamp, ZERO_STAMP } from '../../src/model/version.ts'
+import { compareStamps, MAX_COUNTER, MAX_STAMP_MS, type Stamp, ZERO_STAMP } from '../../src/model/version.ts'
 import { EPOCH_MS, FakeClock, HostClock } from '../support/fake-clock.ts'
 
 const test = suite('hybrid clock')
@@ -68,7 +68,7 @@ test('stamps only increase, whatever stamps are received', () => {
         const stamp = hybrid.next()
         below(last, stamp)
         assert.ok(compareStamps(stamp, bound) >= 0)
-        assert.ok(stamp.ms <= hybrid.physicalMs() + MAX_LEAD_MS + 1, 'led further ahead than may be')
+        assert.ok(stamp.ms <= hybrid.stampMs() + MAX_LEAD_MS + 1, 'led further ahead than may be')
         last = stamp
       }
     }),
@@ -83,11 +83,14 @@ test('a received stamp within the limit moves the clock', () => {
   below(foreign, hybrid.next())
 })
 
-test('a received stamp beyond the limit does not move the clock', () => {
-  const { hybrid } = started()
-  hybrid.observe({ ms: EPOCH_MS + MAX_LEAD_MS + 1, counter: 0 })
-  assert.equal(hybrid.current(), { ms: EPOCH_MS, counter: 0 })
-  assert.equal(hybrid.next(), { ms: EPOCH_MS, counter: 0 })
+test('stamp time jumps to a stamp beyond the limit and runs on from there, but physical time does not', () => {
+  const { clock, hybrid } = started()
+  const foreign = { ms: EPOCH_MS + MAX_LEAD_MS + 1, counter: 0 }
+  hybrid.observe(foreign)
+  below(foreign, hybrid.next())
+  clock.advance(10)
+  assert.equal(hybrid.next(), { ms: foreign.ms + 10, counter: 0 })
+  assert.equal([hybrid.physicalMs(), hybrid.leadMs], [EPOCH_MS + 10, MAX_LEAD_MS + 1])
 })
 
 test('an earlier stamp does not move the clock', () => {
@@ -111,40 +114,24 @@ test('nextAbove returns a stamp above any given one', () => {
   )
 })
 
-test('nextAbove for a stamp beyond the limit does not move the clock', () => {
+test('the clock does not follow a stamp that would use up its range', () => {
   const { clock, hybrid } = started()
-  const hour = { ms: EPOCH_MS + 3_600_000, counter: 9 }
-  assert.equal(hybrid.nextAbove(hour), { ms: hour.ms, counter: 10 })
-  assert.equal(hybrid.nextAbove({ ms: hour.ms, counter: MAX_COUNTER }), { ms: hour.ms + 1, counter: 0 })
+  const last = { ms: MAX_STAMP_MS - 1, counter: 9 }
+  assert.equal(hybrid.nextAbove(last), { ms: last.ms, counter: 10 })
   clock.advance(1)
   assert.equal(hybrid.next(), { ms: EPOCH_MS + 1, counter: 0 })
 })
 
-test('stamps above one beyond the limit differ, also after a restart, and stay close to it', () => {
-  const { clock, hybrid } = started()
-  const hour = { ms: EPOCH_MS + 3_600_000, counter: 9 }
-  clock.advance(5000)
-  const stamps = [hybrid, new HybridClock(clock)].flatMap((process) =>
-    Array.from({ length: 1000 }, (_, i) => {
-      const stamp = { ms: 0, counter: 0 }
-      process.stamp(stamp, i % 2 === 0 ? hour : ZERO_STAMP, i % 2 === 0 ? null : hour)
-      below(hour, stamp)
-      assert.ok(stamp.ms <= hour.ms + 1)
-      return formatStamp(stamp)
-    }),
-  )
-  assert.is(new Set(stamps).size, stamps.length)
+test('the wrong clock of a member that has not settled leaves no trace', () => {
+  const { hybrid } = started()
+  hybrid.settled = false
+  assert.equal(hybrid.current(), ZERO_STAMP)
+  hybrid.follow(EPOCH_MS - 3_600_000)
+  hybrid.settled = true
+  assert.equal(hybrid.next(), { ms: EPOCH_MS - 3_600_000, counter: 0 })
 })
 
-test('the limit is configurable', () => {
-  const hybrid = new HybridClock(new FakeClock(), 10)
-  hybrid.observe({ ms: EPOCH_MS + 11, counter: 0 })
-  assert.is(hybrid.current().ms, EPOCH_MS)
-  hybrid.observe({ ms: EPOCH_MS + 10, counter: 0 })
-  assert.is(hybrid.current().ms, EPOCH_MS + 10)
-})
-
-test('physical time can be changed, and stamps still increase', () => {
+test('physical time can step back, and stamp time runs on', () => {
   const { clock, hybrid } = started()
   clock.advance(1)
   const first = hybrid.next()
@@ -156,8 +143,9 @@ test('physical time can be changed, and stamps still increase', () => {
   hybrid.follow(EPOCH_MS)
   assert.is(hybrid.physicalMs(), EPOCH_MS + 1, 'an hour back at once')
   clock.advance(10)
-  assert.equal(hybrid.next(), { ms: ahead.ms, counter: 1 }, 'no stamp went backwards')
-  assert.equal(hybrid.current(), { ms: ahead.ms, counter: 1 })
+  assert.equal(hybrid.next(), { ms: ahead.ms + 10, counter: 0 })
+  hybrid.follow(EPOCH_MS + 7_200_000)
+  assert.is(hybrid.leadMs, 0)
 })
 
 test('after a small step back, the clock waits', () => {

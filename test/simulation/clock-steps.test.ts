@@ -166,4 +166,25 @@ test('keys that are deleted after a step back do not return with a member that w
   run.close()
 })
 
+test('after a step back, a flush keeps what a member that is cut off writes seconds later', () => {
+  const run = started(1)
+  step(run, -HOUR_MS)
+  isolateFirst(run)
+  last(run).node.cache.flush(() => {})
+  run.clock.advance(5000)
+  each(run, (i, done) => set(run.instance('jackdaw-0'), `later:${i}`, 'value', done))
+  heal(run)
+  assert.equal([found(run, 'kept:'), found(run, 'later:')], [0, KEYS])
+  run.close()
+})
+
+test('after a step back, tombstones end in time', () => {
+  const run = started(1)
+  step(run, -HOUR_MS)
+  REMOVALS.tombstones(run)
+  run.clock.advance(TOMBSTONE_MS + 2000)
+  assert.is(remembered(run), 0)
+  run.close()
+})
+
 test.run()

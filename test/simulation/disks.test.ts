@@ -255,12 +255,26 @@ for (const isLate of [false, true]) {
 scenario('the volume of a member that was an hour ahead does not win against newer ones', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)
   scene.startApart([3_600_000, 60_000, 0])
+  const { nowMs, stampLeadMs } = scene.run.instance(c).node.cache
   for (const { checkpoints } of scene.disks.logs.values())
-    assert.ok(Math.max(...checkpoints) <= scene.run.instance(c).node.cache.nowMs, 'a checkpoint is in the future')
+    assert.ok(Math.max(...checkpoints) <= nowMs + stampLeadMs, 'a checkpoint is in the future')
   scene.kill(a)
   scene.run.setWallOffset(a, 0)
   scene.settle()
   scene.change()
+  scene.age()
+  scene.kill(b, c)
+  scene.start(a, b, c)
+})
+
+scenario('after a step back of all clocks, the latest volumes still win', { node: FULL }, (scene, a, b, c) => {
+  for (const name of scene.names) scene.run.setWallOffset(name, -3_600_000)
+  scene.age()
+  scene.change()
+  scene.kill(a)
+  scene.settle()
+  scene.change()
+  scene.evict()
   scene.age()
   scene.kill(b, c)
   scene.start(a, b, c)

@@ -71,6 +71,7 @@ export class FakeCache implements Cache {
   }
   readonly hasRoom = true
   readonly nowMs = FAKE_MS
+  readonly stampLeadMs = 0
   readonly held = new Map<string, Held>()
   /** Answers in a later turn of the event loop. */
   later = false

@@ -603,7 +603,7 @@ export class OperationRunner {
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
     const isSet = operation.code === Op.Set
     entry.tagsLength = 0
-    if (isSet && operation.tagsLength > 0) this.#stampTags(operation, state, entry.copyTags(operation))
+    if (isSet && operation.tagsLength > 0) this.#stampTags(operation, entry.copyTags(operation))
     else if (state.live && state.found.tagsLength > 0 && (!isSet || (operation.flags & Flag.KeepTags) !== 0))
       entry.copyTags(state.found)
     if (!this.#put(operation, entry, state.stored, state.slot, state.handle, delta)) return this.#fail('OUT_OF_MEMORY')
@@ -615,12 +615,12 @@ export class OperationRunner {
   }
 
   /** New tags are above their rules, unless their lease is older than one of them. */
-  #stampTags(operation: Operation, state: KeyState, entry: Entry): void {
+  #stampTags(operation: Operation, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {
       setTagStamp(entry, operation)
       return
     }
-    const stamp = { ms: state.nowMs, counter: 0 }
+    const stamp = { ms: this.#hybrid.stampMs(), counter: 0 }
     const rule = this.#store.tagRules.latest(entry)
     if (rule !== null) raiseAbove(stamp, rule)
     setTagStamp(entry, stamp)

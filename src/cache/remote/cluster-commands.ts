@@ -151,7 +151,7 @@ export class ClusterCommands implements Cluster {
     }
     this.#askClocks(null, done, (latest, unreached) => {
       // From the clock, so that thousands of commands a second do not add their margins up.
-      const aheadMs = hybrid.physicalMs() + FLUSH_MARGIN_MS
+      const aheadMs = hybrid.stampMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
       const rules = hashes.map((hash) => ({ ms, counter, hash }))
       this.#invalidateTagsHere(latest, rules)
@@ -196,7 +196,7 @@ export class ClusterCommands implements Cluster {
       done(writesRefused(), null)
       return
     }
-    const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.physicalMs(), counter: 0 } as const)
+    const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.stampMs(), counter: 0 } as const)
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Without the clock of a member, its entries may be above the stamp.
@@ -212,7 +212,7 @@ export class ClusterCommands implements Cluster {
     const { ownership, hybrid } = this.#context
     const latest = this.#latest()
     // A late request would also hide values that were written after the response to the client.
-    if (asked !== null && hybrid.physicalMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
+    if (asked !== null && hybrid.stampMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
     return latest
   }
 
@@ -222,7 +222,7 @@ export class ClusterCommands implements Cluster {
    */
   #withMargin(latest: Stamp): Stamp {
     const { hybrid } = this.#context
-    const clockMs = Math.min(latest.ms, Math.floor(hybrid.physicalMs() + hybrid.skewMs))
+    const clockMs = Math.min(latest.ms, Math.floor(hybrid.stampMs() + hybrid.skewMs))
     return { ms: Math.max(latest.ms + 1, clockMs + FLUSH_MARGIN_MS), counter: 0 }
   }
 

@@ -33,7 +33,7 @@ export function shownType(kind: ValueKind): ShownType {
 }
 
 export function explainKey(
-  cache: Pick<Cache, 'execute' | 'topology' | 'nowMs'>,
+  cache: Pick<Cache, 'execute' | 'topology' | 'nowMs' | 'stampLeadMs'>,
   database: number,
   key: Buffer,
   done: Done<KeyExplanation>,
@@ -45,9 +45,10 @@ export function explainKey(
     if (error !== null) return done(error, null)
     const { entry } = outcome
     if (entry === null) {
-      cache.topology.removalOf(storedKey(database, key), (removal) =>
-        done(null, { ...place, value: null, absence: { ...removal, text: textOf(removal, cache.nowMs) } }),
-      )
+      cache.topology.removalOf(storedKey(database, key), ({ reason, ms }) => {
+        const removal = { reason, ms: Math.max(0, ms - cache.stampLeadMs) }
+        done(null, { ...place, value: null, absence: { ...removal, text: textOf(removal, cache.nowMs) } })
+      })
       return
     }
     const { kind, expiresAtMs } = entry
@@ -55,7 +56,7 @@ export function explainKey(
       type: shownType(kind),
       bytes: outcome.length,
       expiresInMs: expiresAtMs === NEVER ? null : Math.max(0, expiresAtMs - cache.nowMs),
-      writtenMs: outcome.ms,
+      writtenMs: outcome.ms - cache.stampLeadMs,
       writer: outcome.writer,
       version: formatVersion(outcome),
     }

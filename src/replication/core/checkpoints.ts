@@ -64,10 +64,12 @@ export class Checkpoints {
 
   /** Marks the copies that the store has loaded from disk. An empty copy counts too. */
   restore(): void {
-    const { store } = this.#options
+    const { hybrid, store } = this.#options
     this.#newestRestoredMs = store.highestStamp.ms
-    for (let slot = 0; slot < SLOT_COUNT; slot++)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (store.slotEntries(slot) > 0 || this.#msOf(slot) > 0) this.#table.copyRestored(slot)
+      hybrid.pass(this.#msOf(slot))
+    }
   }
 
   /** The checkpoint of a restored copy in ms since 1970. 0 for other copies. */
@@ -173,10 +175,9 @@ export class Checkpoints {
     }
     if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return
     this.#writtenMs = nowMs
-    // A checkpoint in the future would win against later ones.
-    const earliestMs = hybrid.physicalMs() - hybrid.aheadMs
+    const stampMs = hybrid.stampMs()
     for (const slot of table.inSyncSet()) {
-      const currentMs = table.isPrimary(slot) ? earliestMs : Math.min(earliestMs, streams.position(slot).ms)
+      const currentMs = table.isPrimary(slot) ? stampMs : Math.min(stampMs, streams.position(slot).ms)
       // A write from a slower clock arrives later than its version says.
       const completeMs = Math.floor(currentMs - VERSION_LAG_MS)
       const heldMs = this.#held.get(slot)

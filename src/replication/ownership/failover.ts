@@ -425,7 +425,7 @@ export class Failover {
       if (known !== null && compareStamps(known, floor) > 0) floor = known
     }
     if (taken.size === 0) return
-    this.#parts.lostSlots.lost(lostOfThese, hybrid.physicalMs())
+    this.#parts.lostSlots.lost(lostOfThese, hybrid.stampMs())
     this.#context.checkpoints.beforeTakeover(taken)
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {

@@ -107,13 +107,12 @@ export class RoutingTableBroadcast {
    */
   invalidate(rule: InvalidationRule): void {
     const { changes, hybrid, store } = this.#context
-    const nowMs = hybrid.physicalMs()
-    if (!store.invalidate(rule, nowMs)) return
+    if (!store.invalidate(rule, hybrid.physicalMs())) return
     hybrid.observe(rule)
     changes.reportInvalidation(rule)
     // Members forget older rules, and must not get them again from each other.
     if (rule.scope === 'database') this.changed(true)
-    else if (rule.ms > nowMs - MIN_RULE_MS) this.changed(false)
+    else if (rule.ms > hybrid.stampMs() - MIN_RULE_MS) this.changed(false)
   }
 
   close(): void {

@@ -99,9 +99,8 @@ export class EvictedKeys {
       if (!table.needsMerge(slot) && !this.isPending(slot)) this.#apartMs.delete(slot)
     this.#send()
     const isCalm = !this.#merges.mayMerge && this.#apartMs.size === 0
-    // Cluster time can step back.
-    this.#sharedMs = Math.min(hybrid.physicalMs() - VERSION_LAG_MS, isCalm ? Number.POSITIVE_INFINITY : this.#sharedMs)
     if (!isCalm) return
+    this.#sharedMs = hybrid.current().ms - VERSION_LAG_MS
     for (const [slot, ms] of this.#latestMs) {
       if (!this.#isAcknowledged(slot, ms)) continue
       this.#latestMs.delete(slot)
@@ -184,7 +183,7 @@ export class EvictedKeys {
   /** Whether the replicas of the slot have a write of that time. True on a replica. */
   #isAcknowledged(slot: number, ms: number): boolean {
     const { clock, hybrid } = this.#context
-    return this.#replicas.allAcknowledgedSince(slot, hybrid.physicalMs() - ms, clock.turn())
+    return this.#replicas.allAcknowledgedSince(slot, hybrid.stampMs() - ms, clock.turn())
   }
 
   #filterOf(slot: number): Buffer {

@@ -100,7 +100,7 @@ export class ExpiryTombstones {
   #isEverywhere({ ms }: Entry, slot: number): boolean {
     const { clock, hybrid, view } = this.#context
     const nowMs = clock.now()
-    const ageMs = hybrid.physicalMs() - ms
+    const ageMs = hybrid.stampMs() - ms
     const neededMs = ageMs + UNASSIGNED_COPY_MS
     if (this.#allReachableSinceMs === null || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent)
       return false

@@ -20,13 +20,8 @@
  * candidate takes the highest one it receives. A deposed primary and its replicas count as in sync
  * until they last heard the new primary. Clocks differ, so a copy has certainly seen only the
  * tombstones that are `VERSION_LAG_MS` older than that.
- *
- * After a step back of cluster time, watermarks lie in the future. A copy that is in sync has seen
- * their tombstones all the same, although its clock says otherwise. Nothing is purged meanwhile,
- * because the watermark would not rise.
  */
 import type { Entry } from '../../model/entry.ts'
-import { MAX_SKEW_MS } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
@@ -63,7 +58,7 @@ export class PurgeWatermarks {
    * since 1970. Otherwise infinite.
    */
   readonly #dividedMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
-  /** By member: its last acknowledgement in ms of the clock, and the result of `#timeOf` for it. */
+  /** By member: its last acknowledgement in ms of the clock, and in stamp time. */
   readonly #contacts = new Map<string, { readonly ackMs: number; readonly ms: number }>()
 
   constructor(
@@ -87,7 +82,7 @@ export class PurgeWatermarks {
   mayPurge(slot: number): boolean {
     const { clock, table, view } = this.#context
     if (!table.isPrimary(slot) || table.term(slot)?.hasQuorum !== true || view().quorum() !== 'most') return false
-    return !this.#isSetBack() && this.#replicas.inSyncForMs(slot, clock.now()) >= 0
+    return this.#replicas.inSyncForMs(slot, clock.now()) >= 0
   }
 
   /**
@@ -167,12 +162,12 @@ export class PurgeWatermarks {
     this.#forgetRules(isMerging)
     for (const sender of this.#replicas.all()) this.#contact(sender)
     const inSync = table.inSyncSet()
-    const [ownMs, earliestMs] = [hybrid.physicalMs(), this.#timeOf(0)]
+    const ownMs = hybrid.stampMs()
     for (let slot = inSync.next(0); slot < SLOT_COUNT; slot = inSync.next(slot + 1)) {
       if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
         this.#unproven[slot] = 0
-      const inSyncMs = this.#inSyncMs(slot, ownMs, earliestMs)
+      const inSyncMs = this.#inSyncMs(slot, ownMs)
       this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, inSyncMs - VERSION_LAG_MS)
     }
   }
@@ -197,27 +192,16 @@ export class PurgeWatermarks {
   #contact({ peer, lastAckMs, quietMs }: ReplicationSender): void {
     const knownMs = this.#contacts.get(peer.name)?.ackMs ?? Number.NEGATIVE_INFINITY
     if (lastAckMs <= knownMs) return
-    const contact = { ackMs: lastAckMs, ms: this.#timeOf(this.#context.hybrid.physicalAt(lastAckMs)) }
+    const contact = { ackMs: lastAckMs, ms: Math.floor(lastAckMs + this.#context.hybrid.stampOffsetMs) }
     if (lastAckMs - knownMs < CONTACT_GAP_MS + quietMs) this.#contacts.set(peer.name, contact)
     else this.#routingTables.fetch(peer, (isRead) => isRead && this.#contacts.set(peer.name, contact))
   }
 
-  /** A recent time, or a time after all watermarks if the clock was set back behind them. */
-  #timeOf(ms: number): number {
-    return this.#isSetBack() ? Math.max(ms, this.#context.watermarks.highestMs + VERSION_LAG_MS + 1) : ms
-  }
-
-  #isSetBack(): boolean {
-    const { hybrid, watermarks } = this.#context
-    return watermarks.highestMs > hybrid.physicalMs() + MAX_SKEW_MS
-  }
-
-  /** A loop over many slots passes the times, which are the same for all. */
-  #inSyncMs(slot: number, ownMs = this.#context.hybrid.physicalMs(), earliestMs = this.#timeOf(0)): number {
+  /** A loop over many slots passes the time, which is the same for all. */
+  #inSyncMs(slot: number, ownMs = this.#context.hybrid.stampMs()): number {
     const { table } = this.#context
     const holds = table.holds(slot)
     if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
-    const ms = holds ? ownMs : this.#streams.of(slot)?.position.ms
-    return ms === undefined ? (this.#syncedMs[slot] as number) : Math.max(ms, earliestMs)
+    return holds ? ownMs : (this.#streams.of(slot)?.position.ms ?? (this.#syncedMs[slot] as number))
   }
 }

@@ -28,18 +28,18 @@ export class Sweeper {
     this.#evictor = evictor
   }
 
-  /** See `Store.sweep`. A tombstone above `agedMs` stays, even if the clock says that it is due. */
-  sweep(nowMs: number, agedMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
+  /** See `Store.sweep`. Tombstones are due by `stampMs`, but those above `agedMs` stay. */
+  sweep(nowMs: number, stampMs: number, agedMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
     const { volatile, tombstones } = this.#indexes
     this.#stepsLeft = maxSteps
     this.#agedMs = agedMs
     this.#removeDue(volatile, 'expired', nowMs, mayDrop)
-    this.#removeDue(tombstones, 'tombstone-collected', nowMs, mayDrop)
+    this.#removeDue(tombstones, 'tombstone-collected', stampMs, mayDrop)
     const forReview = this.#stepsLeft
     if (forReview === 0) return true
     this.#removed = 0
     this.#review(volatile, 'expired', nowMs, mayDrop)
-    this.#review(tombstones, 'tombstone-collected', nowMs, mayDrop)
+    this.#review(tombstones, 'tombstone-collected', stampMs, mayDrop)
     return this.#removed * WORTHWHILE > forReview
   }
 

@@ -111,12 +111,12 @@ test('SET replaces a tombstone ahead of this clock, and the key counts as missin
   assert.is(get('k'), 'mine')
 })
 
-test('a version ahead of the clock does not affect other keys', () => {
+test('a version ahead of the clock does not affect the expiry of other keys', () => {
   const { member, set } = setting()
   member.put('k', 'foreign', (entry) => entry.setVersion(EPOCH_MS + HOUR_MS, 0, 'zz'))
   set('k', 'mine')
-  set('other', 'mine')
-  assert.ok((member.written[1] as { ms: number }).ms < EPOCH_MS + 1000)
+  set('other', 'mine', { expiry: ExpiryMode.In, expiryMs: 1000 })
+  assert.is(member.written[1]?.expiresAtMs, EPOCH_MS + 1000)
 })
 
 test('deleting a missing key writes nothing', () => {

@@ -324,7 +324,7 @@ test('the new term is higher than the old one, even if that came from a clock an
   assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
   assert.equal(scene.roles(scene.a, OF_A), [Role.None])
   for (const slot of OF_A) assert.ok(compareTerms(scene.b.table.term(slot), ahead) > 0)
-  assert.ok(scene.a.hybrid.current().ms < ahead.ms - HOUR_MS / 2, 'the clock has not jumped ahead')
+  assert.ok(scene.a.hybrid.physicalMs() < ahead.ms - HOUR_MS / 2, 'physical time has not jumped ahead')
 })
 
 test('a minority term from a clock an hour ahead is replaced by a higher quorum term, and the replicas adopt it', () => {

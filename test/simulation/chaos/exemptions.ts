@@ -120,14 +120,15 @@ export class Exemptions {
   /** Whether a write that ended `gapMs` before `later` was sent may count as the newer one. */
   ofOrder(key: string, gapMs: number, later: Span): boolean {
     const both = { fromMs: later.fromMs - gapMs, toMs: later.toMs }
-    const isClose = gapMs <= this.#timeline.clockDifferenceMs(both) + ROUNDING_MS
+    const isClose = gapMs <= this.#timeline.clockDifferenceMs('stamps', both) + ROUNDING_MS
     return this.#use(isClose && this.#timeline.isDivided(slotOf(Buffer.from(key)), both) ? 'close writes' : null)
   }
 
   /** Whether a time to live that ran during the span may be wrong by `byMs`. */
   ofTiming(byMs: number, span: Span): boolean {
     return (
-      byMs <= ROUNDING_MS || this.#use(byMs <= this.#timeline.clockDifferenceMs(span) + ROUNDING_MS ? 'clocks' : null)
+      byMs <= ROUNDING_MS ||
+      this.#use(byMs <= this.#timeline.clockDifferenceMs('physical', span) + ROUNDING_MS ? 'clocks' : null)
     )
   }
 
@@ -340,7 +341,7 @@ export class Exemptions {
     return this.#timeline.flushes.some((flush) => {
       const lateMs = fromMs - flush.toMs - FLUSH_MARGIN_MS - ROUNDING_MS
       if (flush.fromMs > toMs) return false
-      return lateMs <= 0 || lateMs <= this.#timeline.clockDifferenceMs({ fromMs: flush.fromMs, toMs: fromMs })
+      return lateMs <= 0 || lateMs <= this.#timeline.clockDifferenceMs('stamps', { fromMs: flush.fromMs, toMs: fromMs })
     })
   }
 

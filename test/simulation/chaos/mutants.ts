@@ -472,6 +472,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
     seed: 33,
   },
+  'stamp-time-steps-back': {
+    consequence: 'after a step back of the clocks, all stamps are alike, and an older volume can win',
+    rewrites: [{ file: 'model/hybrid-clock.ts', find: 'ms > this.stampMs() + MAX_LEAD_MS', replace: 'false' }],
+    file: 'disks.test.ts',
+    test: 'after a step back of all clocks, the latest volumes still win',
+  },
   'replica-of-any-age': {
     consequence: 'a replica whose stream stalls answers reads with data that is older than their limit',
     rewrites: [

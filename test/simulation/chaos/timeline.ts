@@ -44,6 +44,9 @@ interface Clocks {
   readonly highMs: number
 }
 
+/** The two times of a hybrid clock. */
+type Time = 'physical' | 'stamps'
+
 const LOOK_MS = 100
 /** A failover that began during a separation ends within this time after it. */
 const AFTER_SEPARATION_MS = 500
@@ -80,7 +83,7 @@ export class Timeline {
   readonly #wideMs: number[] = []
   /** Since when a member has reached less than half of the running members that it knows. */
   readonly #minoritySinceMs = new Map<Instance, number>()
-  readonly #clocks: Clocks[] = []
+  readonly #clocks: Record<Time, Clocks[]> = { physical: [], stamps: [] }
   /** By slot: the term that a member knew at the last look. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #divided = new Map<number, Span>()
@@ -197,9 +200,9 @@ export class Timeline {
   }
 
   /** The largest difference between the clocks of members, or step of one, during the span. */
-  clockDifferenceMs({ fromMs, toMs }: Span): number {
+  clockDifferenceMs(time: Time, { fromMs, toMs }: Span): number {
     let [low, high] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
-    for (const { atMs, lowMs, highMs } of this.#clocks) {
+    for (const { atMs, lowMs, highMs } of this.#clocks[time]) {
       if (atMs < fromMs - LOOK_MS || atMs > toMs + LOOK_MS) continue
       low = Math.min(low, lowMs)
       high = Math.max(high, highMs)
@@ -225,10 +228,13 @@ export class Timeline {
   /** Only members whose clocks have settled count: those that are ready, or have slots. */
   #readClocks(): void {
     const atMs = this.#cluster.clock.now()
-    const offsets = [...this.#cluster.instances.values()]
+    const caches = [...this.#cluster.instances.values()]
       .filter((instance) => ownsSlots(instance) || (!instance.clock.paused && instance.node.ready().ok))
-      .map(({ node }) => node.cache.nowMs - atMs)
-    this.#clocks.push({ atMs, lowMs: Math.min(...offsets), highMs: Math.max(...offsets) })
+      .map(({ node }) => node.cache)
+    for (const time of ['physical', 'stamps'] as const) {
+      const offsets = caches.map(({ nowMs, stampLeadMs }) => nowMs + (time === 'stamps' ? stampLeadMs : 0) - atMs)
+      this.#clocks[time].push({ atMs, lowMs: Math.min(...offsets), highMs: Math.max(...offsets) })
+    }
   }
 
   #findMinorities(): void {

@@ -54,7 +54,7 @@ export interface Write {
   readonly content: Content | null
   /** The value that the primary had. `null` if the key was missing. */
   readonly found: Write | null
-  /** The time of the primary's clock, minus virtual time. */
+  /** The stamp time of the primary, minus virtual time. */
   readonly clockMs: number
   /** The primary had been in a minority for some seconds. */
   readonly isInMinority: boolean
@@ -164,7 +164,7 @@ export class History {
           version,
           content,
           found: stored?.content ? stored : null,
-          clockMs: instance.node.cache.nowMs - nowMs,
+          clockMs: instance.node.cache.nowMs + instance.node.cache.stampLeadMs - nowMs,
           isInMinority: this.#timeline.isInMinority(instance),
           isGuess,
         })
