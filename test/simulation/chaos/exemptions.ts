@@ -138,6 +138,11 @@ export class Exemptions {
     return this.#use(first.instance !== second.instance && isDivided ? 'divided' : null)
   }
 
+  /** Whether a crash may have undone a deletion before a repeated write found no trace of it. */
+  ofLostDeletion(lack: Lack): boolean {
+    return this.#use(this.#undone(lack) ?? this.#destroyed(lack))
+  }
+
   #use(exemption: Exemption | null): boolean {
     if (exemption !== null) this.used[exemption] = (this.used[exemption] ?? 0) + 1
     return exemption !== null
@@ -198,7 +203,8 @@ export class Exemptions {
 
   #beatsChange({ history, changes, change, seen }: Lack, rival: Change): Exemption | null {
     if (isGuessed(rival) && !isFromMissing(change)) return null
-    if (change.base.write?.isGuess && rival.atMs < change.base.atMs && this.#mayHaveGuessed(change)) return 'guessed'
+    if (change.base.write?.isGuess && rival.base.atMs < change.base.atMs && this.#mayHaveGuessed(change))
+      return 'guessed'
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
     const since = { fromMs: Math.min(rival.atMs, change.atMs), toMs: seen.toMs }

@@ -216,7 +216,11 @@ export class OwnershipWatch {
     }
     const unmet = instance.node.internals.membership.member(other.instance.name) === undefined
     const young = clock.now() - watched.startedMs < START_WAIT_MS
-    if (before === null && unmet && young) {
+    // The member may have learned the term and replaced it in one event.
+    const isTold = [...watched.met].some(
+      (met) => met !== instance && (this.#watched.get(met)?.known[slot] ?? null) !== null,
+    )
+    if (before === null && !isTold && unmet && young) {
       const cut =
         this.#faults.isCut(instance.name, other.instance.name) || this.#faults.isCut(other.instance.name, instance.name)
       this.#verdict.broken(

@@ -104,9 +104,20 @@ class KeyCheck {
     const isReplaced =
       first.knownMs < write.atMs &&
       (this.#changes.accountsOf(before) & first.bit) !== 0n &&
+      !this.#areDeletionsLost(write, first) &&
       !this.#parts.exemptions.ofSecondExecution(this.#history.slot, first.write as Write, write)
     if (request.command.effect !== 'replace' || (!isSame && (isChanged || isReplaced)))
       yield { invariant: 'no phantom writes', request, what: 'was executed twice' }
+  }
+
+  /** Whether the key was missing because a crash has undone `first` and its deletions. */
+  #areDeletionsLost(write: Write, first: Change): boolean {
+    if (!write.foundNothing) return false
+    const [history, changes, { request, atMs }] = [this.#history, this.#changes, write]
+    const lack = { history, changes, request, state: changes.before(write), seen: { fromMs: atMs, toMs: atMs } }
+    return changes
+      .deletionsUntil(atMs)
+      .every((change) => change.atMs < first.atMs || this.#parts.exemptions.ofLostDeletion({ ...lack, change }))
   }
 
   /** Also adds what the request has found to `observations`. */

@@ -54,6 +54,8 @@ export interface Write {
   readonly content: Content | null
   /** The value that the primary had. `null` if the key was missing. */
   readonly found: Write | null
+  /** The primary had neither a value nor a tombstone. */
+  readonly foundNothing: boolean
   /** The stamp time of the primary, minus virtual time. */
   readonly clockMs: number
   /** The primary had been in a minority for some seconds. */
@@ -164,6 +166,7 @@ export class History {
           version,
           content,
           found: stored?.content ? stored : null,
+          foundNothing: stored === null,
           clockMs: instance.node.cache.nowMs + instance.node.cache.stampLeadMs - nowMs,
           isInMinority: this.#timeline.isInMinority(instance),
           isGuess,
