@@ -46,7 +46,8 @@ const OUTBOX_BYTES = 4096
 
 interface Pending {
   readonly done: CallDone
-  readonly timer: Timer
+  /** In ms of the clock. */
+  readonly deadlineMs: number
 }
 
 export interface CallsStats {
@@ -201,6 +202,9 @@ class Outbox {
   readonly #sent: () => void
   readonly #writer = new ByteWriter(OUTBOX_BYTES)
   readonly #pending = new Map<number, Pending>()
+  /** One timer serves all calls. It may belong to a call that has its response by now. */
+  #timer: Timer | null = null
+  #timerMs = Number.POSITIVE_INFINITY
   #nextNumber = 1
   #scheduled = false
   #closed = false
@@ -229,11 +233,31 @@ class Outbox {
   call(kind: number, body: Buffer, timeoutMs: number, done: CallDone): void {
     const number = this.#nextNumber
     this.#nextNumber = number === 0xffffffff ? 1 : number + 1
-    const timer = this.#clock.after(timeoutMs, () => {
-      if (this.#pending.delete(number)) done('lost', null)
-    })
-    this.#pending.set(number, { done, timer })
+    const deadlineMs = this.#clock.now() + timeoutMs
+    this.#pending.set(number, { done, deadlineMs })
+    this.#expireAt(deadlineMs)
     this.put(kind, Shape.Call, number, body)
+  }
+
+  #expireAt(deadlineMs: number): void {
+    if (deadlineMs >= this.#timerMs) return
+    this.#timer?.cancel()
+    this.#timerMs = deadlineMs
+    this.#timer = this.#clock.after(deadlineMs - this.#clock.now(), () => this.#expire(deadlineMs))
+  }
+
+  #expire(plannedMs: number): void {
+    // Timers may fire a little early.
+    const dueMs = Math.max(plannedMs, this.#clock.now())
+    this.#timerMs = Number.POSITIVE_INFINITY
+    for (const [number, { done, deadlineMs }] of [...this.#pending]) {
+      if (!this.#pending.has(number)) continue
+      if (deadlineMs > dueMs) this.#expireAt(deadlineMs)
+      else {
+        this.#pending.delete(number)
+        done('lost', null)
+      }
+    }
   }
 
   respond(kind: number, number: number, body: Buffer): void {
@@ -262,7 +286,6 @@ class Outbox {
     const pending = this.#pending.get(number)
     if (pending === undefined) return
     this.#pending.delete(number)
-    pending.timer.cancel()
     if (shape !== Shape.Response) {
       pending.done(shape === Shape.ResponseTooLarge ? 'response too large' : 'refused', null)
       return
@@ -281,10 +304,8 @@ class Outbox {
     this.#closed = true
     const waiting = [...this.#pending.values()]
     this.#pending.clear()
-    for (const { done, timer } of waiting) {
-      timer.cancel()
-      done('lost', null)
-    }
+    this.#timer?.cancel()
+    for (const { done } of waiting) done('lost', null)
     return waiting.length
   }
 
