@@ -96,7 +96,7 @@ export class ClusterCache {
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
-    new BatchServer(context, this.#executor, runs(new Counters()), reads, this.#counters)
+    new BatchServer(context, this.#executor, runs(new Counters()), this.#batches, reads, this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)

@@ -4,6 +4,11 @@
  * All calls of one turn of the event loop to one member are sent as one message. Numbers match
  * responses to calls.
  *
+ * Calls use the connection that this member has opened, and arrive in order. Batches of forwarded
+ * operations need no order. A batch therefore joins responses that are about to leave on the
+ * connection of the other member. Two members that forward to each other then need half as many
+ * messages.
+ *
  * A call fails with `unreachable` if it was certainly not sent, `lost` if it may have arrived
  * (broken connection or timeout), `busy` if too much is queued for the member, and `refused` if the
  * receiver does not know the kind or cannot read the body. A body that exceeds a message fails with
@@ -15,6 +20,7 @@ import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
+import { CallKind } from '../model/call-kind.ts'
 import type { Link, LinkHandlers, LinkUser, PeerIdentity } from './links.ts'
 import { MAX_MESSAGE_BYTES } from './transport.ts'
 
@@ -43,6 +49,11 @@ const FLUSH_BYTES = 1024 * 1024
 /** Limit for the bytes queued for one member. Further calls fail with `busy`. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024
 const OUTBOX_BYTES = 4096
+/**
+ * An accepted connection is closed if a batch on it has no response for so long. Keepalive pings
+ * close a dialled connection within the same time (grpc.ts).
+ */
+const SILENT_MS = 3000
 
 interface Pending {
   readonly done: CallDone
@@ -62,7 +73,7 @@ export class Calls implements LinkUser {
   readonly #handlers = new Map<number, CallHandler>()
   readonly #outboxes = new Map<string, Outbox>()
   /** By member: the connections that it has opened. */
-  readonly #accepted = new Map<string, Set<Link>>()
+  readonly #accepted = new Map<string, Set<Outbox>>()
   readonly #openers: ((peer: PeerIdentity) => void)[] = []
   #sentTotal = 0
   #messagesTotal = 0
@@ -103,7 +114,9 @@ export class Calls implements LinkUser {
    * the end of the turn.
    */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
-    const outbox = this.#outboxes.get(name)
+    const dialled = this.#outboxes.get(name)
+    const mayJoin = dialled !== undefined && kind === CallKind.Batch && timeoutMs > SILENT_MS
+    const outbox = mayJoin ? this.#responding(dialled) : dialled
     const failure = outbox === undefined ? 'unreachable' : outbox.refusal(body.length)
     if (outbox === undefined || failure !== null) {
       this.#failedTotal++
@@ -111,8 +124,16 @@ export class Calls implements LinkUser {
       return
     }
     this.#sentTotal++
-    outbox.call(kind, body, timeoutMs, done)
+    outbox.call(kind, body, outbox === dialled ? timeoutMs : SILENT_MS, done)
     if (now) outbox.flush()
+  }
+
+  /** An accepted connection to the same process with responses to send, or else `dialled`. */
+  #responding(dialled: Outbox): Outbox {
+    const { name, generation } = dialled.peer
+    for (const outbox of this.#accepted.get(name) ?? [])
+      if (outbox.hasUnsent && outbox.peer.generation === generation) return outbox
+    return dialled
   }
 
   /** Best effort. Lost without a connection. */
@@ -127,30 +148,30 @@ export class Calls implements LinkUser {
   }
 
   dialled(link: Link): LinkHandlers {
-    const outbox = new Outbox(link, this.#clock, this.#logger, () => this.#messagesTotal++)
+    const outbox = new Outbox(link, 'dialled', this.#clock, this.#logger, () => this.#messagesTotal++)
     this.#outboxes.set(link.peer.name, outbox)
     for (const listener of this.#openers) listener(link.peer)
     return {
-      message: (message) =>
-        this.#read(link, message, (_kind, shape, number, body) => outbox.receiveResponse(shape, number, body)),
+      message: (message) => this.#read(link, outbox, message),
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
+        // The member may be dead, and its connections may still look open.
+        for (const accepted of this.#accepted.get(link.peer.name) ?? []) accepted.abandonCalls()
       },
     }
   }
 
   accepted(link: Link): LinkHandlers {
-    const outbox = new Outbox(link, this.#clock, this.#logger, () => this.#messagesTotal++)
+    const outbox = new Outbox(link, 'accepted', this.#clock, this.#logger, () => this.#messagesTotal++)
     const { name } = link.peer
-    const links = this.#accepted.get(name) ?? new Set()
-    this.#accepted.set(name, links.add(link))
+    const outboxes = this.#accepted.get(name) ?? new Set()
+    this.#accepted.set(name, outboxes.add(outbox))
     return {
-      message: (message) =>
-        this.#read(link, message, (kind, shape, number, body) => this.#serve(link, outbox, kind, shape, number, body)),
+      message: (message) => this.#read(link, outbox, message),
       closed: () => {
-        if (links.delete(link) && links.size === 0) this.#accepted.delete(name)
-        outbox.fail()
+        if (outboxes.delete(outbox) && outboxes.size === 0) this.#accepted.delete(name)
+        this.#failedTotal += outbox.fail()
       },
     }
   }
@@ -174,14 +195,16 @@ export class Calls implements LinkUser {
     }
   }
 
-  #read(link: Link, message: Buffer, item: (kind: number, shape: number, number: number, body: Buffer) => void): void {
+  #read(link: Link, outbox: Outbox, message: Buffer): void {
     try {
       const reader = new ByteReader(message)
       while (reader.remaining > 0) {
         const kind = reader.u8()
         const shape = reader.u8()
         const number = reader.u32()
-        item(kind, shape, number, reader.block())
+        const body = reader.block()
+        if (shape <= Shape.Call) this.#serve(link, outbox, kind, shape, number, body)
+        else outbox.receiveResponse(shape, number, body)
       }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
@@ -194,9 +217,10 @@ export class Calls implements LinkUser {
   }
 }
 
-/** The calls of this turn to one member, and the callbacks of pending calls. */
+/** The calls and responses of this turn for one connection, and the callbacks of pending calls. */
 class Outbox {
   readonly #link: Link
+  readonly #side: 'dialled' | 'accepted'
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #sent: () => void
@@ -209,8 +233,9 @@ class Outbox {
   #scheduled = false
   #closed = false
 
-  constructor(link: Link, clock: Clock, logger: Logger, sent: () => void) {
+  constructor(link: Link, side: 'dialled' | 'accepted', clock: Clock, logger: Logger, sent: () => void) {
     this.#link = link
+    this.#side = side
     this.#clock = clock
     this.#logger = logger
     this.#sent = sent
@@ -222,6 +247,10 @@ class Outbox {
 
   get queuedBytes(): number {
     return this.#link.queuedBytes + this.#writer.length
+  }
+
+  get hasUnsent(): boolean {
+    return !this.#closed && this.#writer.length > 0
   }
 
   /** Why a call with a body of this size cannot be sent, or `null`. */
@@ -253,6 +282,7 @@ class Outbox {
     for (const [number, { done, deadlineMs }] of [...this.#pending]) {
       if (!this.#pending.has(number)) continue
       if (deadlineMs > dueMs) this.#expireAt(deadlineMs)
+      else if (this.#side === 'accepted') this.abandonCalls()
       else {
         this.#pending.delete(number)
         done('lost', null)
@@ -297,6 +327,13 @@ class Outbox {
       this.#logger.warn({ peer: this.#link.peer.name, why: error.message }, 'invalid response from a member')
       pending.done('lost', null)
     }
+  }
+
+  /** Closes the connection if it has pending calls, which then fail with `lost`. */
+  abandonCalls(): void {
+    if (this.#closed || this.#pending.size === 0) return
+    this.#closed = true
+    this.#link.close()
   }
 
   /** The connection broke: all pending calls fail with `lost`. Returns their number. */

@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { CallKind } from '../../src/model/call-kind.ts'
 import { Calls } from '../../src/transport/calls.ts'
 import { type Link, type LinkHandlers, Links } from '../../src/transport/links.ts'
 import { FakeClock, HostClock } from '../support/fake-clock.ts'
@@ -449,6 +450,59 @@ test('an urgent call is sent immediately, with all earlier ones', () => {
   assert.is(out.sent.length, 1)
   clock.advance(10)
   assert.equal([out.sent.length, early.outcome, urgent.outcome], [1, 'early', 'urgent'])
+})
+
+/** `b` has a connection to `a` too, and makes a call of this kind whenever it serves one of `a`. */
+function crossing(kind: number, generation: number = 1) {
+  const both = pair()
+  const { clock, a, b } = both
+  const own = new FakeLink(clock, 'a')
+  own.peer.generation = generation
+  const atOwn = b.dialled(own)
+  const asked: ReturnType<typeof ask>[] = []
+  b.handle(7, (_from, body, respond) => {
+    respond?.(body)
+    asked.push(ask(b, 'a', kind, 'batch', 5000))
+  })
+  const first = ask(a, 'b', 7, 'first')
+  return { ...both, own, atOwn, asked, first }
+}
+
+test('a batch joins the responses to the same member, and gets its response there', () => {
+  const { clock, a, b, back, own, asked, first } = crossing(CallKind.Batch)
+  a.handle(CallKind.Batch, (from, body, respond) => respond?.(Buffer.from(`${body} of ${from.name}`)))
+  clock.advance(10)
+  assert.equal([first.outcome, asked], ['first', [{ outcome: 'batch of b', times: 1 }]])
+  assert.equal([back.sent.length, own.sent.length], [1, 0])
+  ask(b, 'a', CallKind.Batch, 'without responses', 5000)
+  clock.advance(10_000)
+  assert.equal([back.sent.length, own.sent.length, back.closed], [1, 1, false])
+})
+
+test('other calls, and batches for another process, stay on the own connection', () => {
+  for (const { clock, own } of [crossing(8), crossing(CallKind.Batch, 2)]) {
+    clock.advance(10)
+    assert.is(own.sent.length, 1)
+  }
+})
+
+test('a batch that has joined responses closes their connection after 3 s of silence', () => {
+  const { clock, a, back, atB, asked } = crossing(CallKind.Batch)
+  a.handle(CallKind.Batch, () => {})
+  clock.advance(2990)
+  assert.not.ok(back.closed)
+  clock.advance(20)
+  assert.ok(back.closed)
+  atB.closed('given up here')
+  assert.equal(asked, [{ outcome: 'lost', times: 1 }])
+})
+
+test('a batch that has joined responses closes their connection when the own one ends', () => {
+  const { clock, a, back, atOwn } = crossing(CallKind.Batch)
+  a.handle(CallKind.Batch, () => {})
+  clock.advance(10)
+  atOwn.closed('peer dropped')
+  assert.ok(back.closed)
 })
 
 test.run()

@@ -5,7 +5,8 @@
  *
  * A message costs as much as dozens of operations, so batches grow with the load. One is sent after
  * the first turn of the event loop that brings nothing new, and after the response to the previous
- * one. The clients that this response has served can then still add their next requests.
+ * one. The clients that this response has served can then still add their next requests. Responses
+ * to the batches of other members wait for the same turn, so that both travel in one message.
  *
  * Order: the receiver executes a batch in order. After the first operation that it does not
  * execute, it executes no other one of the same slot. A caller may therefore add several operations
@@ -47,6 +48,8 @@ export class BatchSender {
   /** The batches that were not sent yet, one per member. */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
+  /** Each sends a response to another member. */
+  readonly #responses: (() => void)[] = []
   /** Reused for each operation of a response. */
   readonly #outcome = new Result()
   readonly #value = new Entry()
@@ -107,6 +110,18 @@ export class BatchSender {
     return this.#collecting.find((batch) => batch.isForCopy && takes(batch, operation))?.name ?? null
   }
 
+  /** Copies a response to another member, and sends it with the next batches if some may follow. */
+  respond(response: Buffer, send: (response: Buffer) => void): void {
+    const isCollecting = this.#isBusy || this.#busySinceMs !== Number.POSITIVE_INFINITY
+    if ((!isCollecting && this.#collecting.length === 0) || response.length > MAX_BATCHED_BYTES) {
+      send(response)
+      return
+    }
+    const copy = Buffer.from(response)
+    this.#responses.push(() => send(copy))
+    this.#sendWhenQuiet()
+  }
+
   /** Drops unsent operations. */
   close(): void {
     for (const batch of this.#collecting.splice(0)) {
@@ -150,6 +165,8 @@ export class BatchSender {
       return
     }
     this.#busySinceMs = Number.POSITIVE_INFINITY
+    for (const send of this.#responses) send()
+    this.#responses.length = 0
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
@@ -193,7 +210,7 @@ export class BatchSender {
     const underWay = (this.#underWay.get(name) ?? 0) - 1
     if (underWay > 0) this.#underWay.set(name, underWay)
     else this.#underWay.delete(name)
-    if (this.#collecting.length > 0) this.#sendWhenQuiet()
+    this.#sendWhenQuiet()
   }
 
   /** Throws `MalformedError`. Operations without a response count as lost. */

@@ -22,6 +22,7 @@ import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } fr
 import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
+import type { BatchSender } from './batch-sender.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
 
 const KEPT_BYTES = 1024 * 1024
@@ -32,6 +33,7 @@ const NO_OPERATIONS = (): void => {}
 export class BatchServer {
   readonly #context: Context
   readonly #executor: Executor
+  readonly #sender: BatchSender
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
   readonly #responses = new MemberBatchResponses(this.#response)
@@ -53,10 +55,18 @@ export class BatchServer {
    * `runs` is separate from the one for clients, because statistics count where a request was
    * received.
    */
-  constructor(context: Context, executor: Executor, runs: BatchRunner, replicaReads: ReplicaReads, counters: Counters) {
+  constructor(
+    context: Context,
+    executor: Executor,
+    runs: BatchRunner,
+    sender: BatchSender,
+    replicaReads: ReplicaReads,
+    counters: Counters,
+  ) {
     this.#replicaReads = replicaReads
     this.#counters = counters
     this.#runs = runs
+    this.#sender = sender
     this.#context = context
     this.#executor = executor
     this.#disk = new DiskWait(context.store)
@@ -70,7 +80,7 @@ export class BatchServer {
     response.reset()
     if (this.#heldSlots.size > 0) this.#heldSlots.clear()
     this.#execute(new ByteReader(body))
-    respond(response.view())
+    this.#sender.respond(response.view(), respond)
     if (response.capacity > KEPT_BYTES) {
       this.#response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
       this.#responses.writer = this.#response

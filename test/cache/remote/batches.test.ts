@@ -215,6 +215,22 @@ test('a batch collects requests for as long as each turn brings one', () => {
   assert.is(callsOf(network, CallKind.Batch).length, 1)
 })
 
+test('a member that collects a batch sends its responses in the same turn, and others at once', () => {
+  const { b, clock, network, served } = three()
+  const serve = b.handlers.get(CallKind.Batch)
+  const sentBefore: number[] = []
+  const emptyBatch = (): void =>
+    serve?.({ name: 'a' }, Buffer.alloc(8), () => sentBefore.push(callsOf(network, CallKind.Batch).length))
+  emptyBatch()
+  assert.equal(sentBefore, [0])
+  b.otherwise = 'a'
+  ask(served, getOf('k'))
+  emptyBatch()
+  assert.equal(sentBefore, [0])
+  clock.advance(0.1)
+  assert.equal([sentBefore, callsOf(network, CallKind.Batch).length], [[0, 0], 1])
+})
+
 test('a batch waits for the responses of a silent member for at most 20 ms', () => {
   const { b, cache, clock, network } = three()
   b.handlers.delete(CallKind.Batch)
