@@ -310,7 +310,7 @@ export class ClusterCache {
 
   /** Whether this member is primary and has all entries of the slot. */
   #isWhollyHere(slot: number): boolean {
-    return this.#ownership.admission(slot) === 'execute'
+    return this.#ownership.isPrimary(slot) && this.#ownership.admission(slot) === 'execute'
   }
 
   /** Whether the replica of the slot here may answer in place of the primary. */
