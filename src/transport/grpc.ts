@@ -64,6 +64,8 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
   'grpc.use_local_subchannel_pool': 1,
+  // Nothing reads these statistics, which cost each message a `Date`.
+  'grpc.enable_channelz': 0,
   // The variable `http_proxy` would otherwise route streams through a proxy.
   'grpc.enable_http_proxy': 0,
   'grpc.max_receive_message_length': MAX_MESSAGE_BYTES + HEADER_BYTES,
