@@ -164,7 +164,8 @@ export class PurgeWatermarks {
     const inSync = table.inSyncSet()
     const ownMs = hybrid.stampMs()
     for (let slot = inSync.next(0); slot < SLOT_COUNT; slot = inSync.next(slot + 1)) {
-      if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
+      if (Number.isFinite(this.#dividedMs[slot]) && !table.needsMerge(slot))
+        this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
         this.#unproven[slot] = 0
       const inSyncMs = this.#inSyncMs(slot, ownMs)
