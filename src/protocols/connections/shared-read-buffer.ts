@@ -9,7 +9,10 @@
  * of the server and is destroyed with the second one.
  */
 import assert from 'node:assert/strict'
+// biome-ignore lint/style/noRestrictedImports: a socket never blocks
+import { writeSync } from 'node:fs'
 import { type BoundSocket, Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 
 /** Size of one read, the same as in Node.js. */
 const READ_BYTES = 64 * 1024
@@ -57,6 +60,21 @@ export class SharedReadBuffer implements SocketReader {
     const socket = new Socket({ handle, onread, allowHalfOpen: true })
     socket.on('close', () => accepted.destroy())
     return socket
+  }
+}
+
+/**
+ * Passes `buffer[start, end)` to the kernel, as far as it has room now, and returns the start of
+ * the rest. The caller writes the rest to the socket, which also reports errors. `socket.write`
+ * needs a view and a native request for each call, even if the kernel accepts all bytes.
+ */
+export function writeAtOnce(socket: Socket, buffer: Buffer, start: number, end: number): number {
+  const fd = (socket as unknown as { readonly _handle?: { readonly fd: number } | null })._handle?.fd ?? -1
+  if (fd < 0 || socket instanceof TLSSocket || !socket.writable || socket.writableLength > 0) return start
+  try {
+    return start + writeSync(fd, buffer, start, end - start)
+  } catch {
+    return start
   }
 }
 

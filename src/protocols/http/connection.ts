@@ -17,7 +17,7 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
-import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
+import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { rethrowIfFatal } from '../requests/fault-barrier.ts'
 import { errorResponse } from './error-response.ts'
@@ -260,9 +260,11 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#updateReading()
   }
 
-  take(bytes: Buffer, release?: () => void): boolean {
+  take(buffer: Buffer, start: number, end: number, release?: () => void): boolean {
     const { socket } = this
-    if (!socket.writable) return true
+    const sent = writeAtOnce(socket, buffer, start, end)
+    if (sent === end || !socket.writable) return true
+    const bytes = buffer.subarray(sent, end)
     // A write that has to wait is copied, so that it does not occupy the shared buffer. Over TLS,
     // every write ends later.
     const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)

@@ -17,7 +17,7 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
-import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
+import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import type { WaitEnd } from './execute/blocked-command.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
@@ -389,11 +389,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Returns whether the buffer may be overwritten at once. */
   #write(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
+    const start = writeAtOnce(socket, buffer, 0, end)
+    if (start === end) return true
     // A write that has to wait is copied, so that a client that does not read occupies at most one
     // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
     const isCopied = socket.writableLength > 0 || this.#encrypted
-    if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
-    else socket.write(buffer.subarray(0, end))
+    if (isCopied) socket.write(Buffer.from(buffer.subarray(start, end)))
+    else socket.write(buffer.subarray(start, end))
     return isCopied || socket.writableLength === 0
   }
 

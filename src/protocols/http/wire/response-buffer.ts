@@ -12,10 +12,10 @@ const BUFFER_BYTES = 64 * 1024
 
 export interface ResponseSink {
   /**
-   * Sends `bytes`, and returns false if it still refers to them. It then calls `release`, if
-   * given, when it no longer does. Must not append to the buffer.
+   * Sends `buffer[start, end)`, and returns false if it still refers to it. It then calls
+   * `release`, if given, when it no longer does. Must not append to the buffer.
    */
-  take(bytes: Buffer, release?: () => void): boolean
+  take(buffer: Buffer, start: number, end: number, release?: () => void): boolean
 }
 
 export class ResponseBuffer {
@@ -49,7 +49,7 @@ export class ResponseBuffer {
     let isFree = true
     for (let i = 0, start = 0; i < this.#parts; i++) {
       const end = this.#ends[i] as number
-      if (this.#sinks[i]?.take(this.#buffer.subarray(start, end)) === false) isFree = false
+      if (this.#sinks[i]?.take(this.#buffer, start, end) === false) isFree = false
       this.#sinks[i] = null
       start = end
     }
@@ -61,7 +61,7 @@ export class ResponseBuffer {
     this.flush()
     const buffer = buffers.take(before.length + body.length + after.length)
     const release = (): void => buffers.release(buffer)
-    if (sink.take(buffer.subarray(0, writeTo(buffer, 0, before, body, after)), release)) release()
+    if (sink.take(buffer, 0, writeTo(buffer, 0, before, body, after), release)) release()
   }
 }
 
