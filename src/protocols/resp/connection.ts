@@ -84,6 +84,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #state: State = 'open'
   #working = false
   #scheduled = false
+  /** The last command has ended outside of `#work`, so `sendReplies` cleans up after it. */
+  #isAnswered = false
   /** A parsed command waits for replies to earlier commands. */
   #commandWaiting = false
   /** The client has not read enough of its replies. */
@@ -205,7 +207,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       const { writers } = this.#context
       this.#writer = writers.borrow(this, this.session.protocol)
       if (!this.#working) writers.sendLater(this)
-      this.#schedule()
     }
     this.#writer.protocol = this.session.protocol
     return this.#writer
@@ -216,13 +217,19 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // The caller is the cache or the request of another client.
     try {
       write(this.reply())
+      this.#schedule()
     } catch (error) {
       this.session.barrier.fail(error)
     }
   }
 
   proceed(): void {
-    if (!this.#working) this.#schedule()
+    if (this.#working) return
+    // Most clients send nothing before they have the reply, which leaves at the end of the turn.
+    const hasInput = this.#commandWaiting || this.inputBytes > 0 || this.#inputEnded
+    const isQueued = this.#writer !== null && this.#writer.length <= SLAB_BYTES && this.#heldMessages.length === 0
+    if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) this.#isAnswered = true
+    else this.#schedule()
   }
 
   end(): void {
@@ -370,6 +377,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#writer = null
     writer.flush()
     this.#context.writers.giveBack(writer)
+    if (!this.#isAnswered) return
+    this.#isAnswered = false
+    this.#dispatcher.release()
+    this.#context.commandStats.reportLate()
+    this.#reportMemory()
   }
 
   take(buffer: Buffer, end: number): boolean {
@@ -481,6 +493,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#state === 'closed') return
     this.#working = true
+    this.#isAnswered = false
     const { commandStats } = this.#context
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
@@ -597,10 +610,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     }
   }
 
-  /** A large buffer is sent at once, so that the next large reply can reuse it. */
+  /** An empty or large buffer is returned at once, so that the next reply can reuse it. */
   #flush(): void {
-    if (this.ended || (this.#writer?.length ?? 0) > SLAB_BYTES) this.sendReplies()
-    else if (this.#writer !== null) this.#context.writers.sendLater(this)
+    const bytes = this.#writer?.length ?? 0
+    if (this.ended || bytes === 0 || bytes > SLAB_BYTES) this.sendReplies()
+    else this.#context.writers.sendLater(this)
     if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
   }
 

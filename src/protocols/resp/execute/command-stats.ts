@@ -57,7 +57,7 @@ export class CommandStats {
   begin(): boolean {
     if (this.#measuring) return false
     this.#measuring = true
-    this.#reportDeferred()
+    this.reportLate()
     this.startedMs = this.#clock.now()
     return true
   }
@@ -79,13 +79,13 @@ export class CommandStats {
 
   /**
    * Counts a call whose reply came after its measurement. `startedMs` is the start of that
-   * measurement. Returns its duration in ms. It is reported at the next `begin` at the latest.
+   * measurement. Returns its duration in ms. The next `begin` or `reportLate` reports it.
    */
   countLate(id: number, startedMs: number): number {
     this.#calls[id] = (this.#calls[id] as number) + 1
     const endedMs = this.#clock.turn()
     if (id !== this.#deferredId || startedMs !== this.#deferredStartedMs || endedMs !== this.#deferredEndedMs) {
-      this.#reportDeferred()
+      this.reportLate()
       this.#deferredId = id
       this.#deferredStartedMs = startedMs
       this.#deferredEndedMs = endedMs
@@ -106,7 +106,8 @@ export class CommandStats {
     this.#pendingTotal = 0
   }
 
-  #reportDeferred(): void {
+  /** Reports the durations that `countLate` has collected. */
+  reportLate(): void {
     if (this.#deferredCalls === 0) return
     this.#record(this.#deferredId, (this.#deferredEndedMs - this.#deferredStartedMs) / 1000, this.#deferredCalls)
     this.#deferredCalls = 0
