@@ -3,7 +3,7 @@
  * misses. Keys come from samplers that restart every second. So low rates are counted exactly, and
  * high rates cost at most some hundred samples a second.
  */
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { KeySampler } from '../../model/key-sampler.ts'
 import { type MissReason, NO_MISSES, type Removal } from '../../model/removal-reason.ts'
@@ -124,7 +124,7 @@ export class Traffic {
 
   #tick(): void {
     const { clock, samplers, clients } = this.#parts
-    this.#timer = clock.after(RESTART_MS, () => this.#tick())
+    this.#timer = clock.after(untilNext(clock, RESTART_MS), () => this.#tick())
     samplers.hits.restart()
     samplers.writes.restart()
     this.misses[this.#lastReason] += samplers.misses.restart()

@@ -8,7 +8,7 @@
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import type { Timer } from '../../lib/clock.ts'
+import { type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError } from '../../model/errors.ts'
 import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
@@ -121,7 +121,7 @@ export class HttpListener {
   #checkEvery(intervalMs: number): void {
     const { clock } = this.#options
     this.#checkTimer?.cancel()
-    this.#checkTimer = clock.after(intervalMs, () => {
+    this.#checkTimer = clock.after(untilNext(clock, intervalMs), () => {
       const nowMs = clock.now()
       for (const connection of this.#connections) connection.check(nowMs)
       this.#checkEvery(intervalMs)

@@ -16,7 +16,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { type AccessControl, UserShares } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Random } from '../../lib/random.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
@@ -418,7 +418,7 @@ export class RespServer {
 
   #scheduleCheck(): void {
     const { clock } = this.#options
-    this.#checkTimer = clock.after(CHECK_MS, () => {
+    this.#checkTimer = clock.after(untilNext(clock, CHECK_MS), () => {
       const nowMs = clock.now()
       for (const connection of this.#connections.values()) connection.check(nowMs)
       this.#rateMeter.sample(nowMs, this.#commandStats.callsTotal, this.#counters.bytesIn, this.#counters.bytesOut)

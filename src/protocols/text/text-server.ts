@@ -15,7 +15,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { RequestLog } from '../../observability/request-log.ts'
 import type { ClientMemory } from '../connections/client-memory.ts'
@@ -147,7 +147,7 @@ export class TextServer {
     this.#sweep?.cancel()
     const { clock, idleTimeoutMs } = this.#options
     const shortest = this.#draining ? DRAIN_REST_MS : idleTimeoutMs || Number.POSITIVE_INFINITY
-    this.#sweep = clock.after(Math.min(shortest / 4, MAX_SWEEP_MS), () => {
+    this.#sweep = clock.after(untilNext(clock, Math.min(shortest / 4, MAX_SWEEP_MS)), () => {
       this.#endIdle(clock.now())
       this.#startSweep()
     })
