@@ -100,7 +100,7 @@ export async function setPairs(server: Pick<ServerProcess, 'port'>, from: number
   await post(server, pairs)
 }
 
-async function post(server: Pick<ServerProcess, 'port'>, pairs: Record<string, string>): Promise<void> {
+export async function post(server: Pick<ServerProcess, 'port'>, pairs: Record<string, string>): Promise<void> {
   const response = await request(server, '/set', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },

@@ -99,12 +99,12 @@ export function whyUnsuitable(): string | null {
 
 /** Moves this process, all its threads and its future children. */
 export function moveToLoadCore(): void {
-  const { status, stderr } = spawnSync(
-    'taskset',
-    ['--all-tasks', '--cpu-list', '--pid', String(LOAD_CORE), String(process.pid)],
-    {
-      encoding: 'utf8',
-    },
-  )
-  if (status !== 0) throw new Error(`cannot move to core ${LOAD_CORE}: ${stderr.trim()}`)
+  moveToCores(process.pid, String(LOAD_CORE))
+}
+
+/** `cores` is a list for `taskset`. */
+export function moveToCores(pid: number, cores: string): void {
+  const args = ['--all-tasks', '--cpu-list', '--pid', cores, String(pid)]
+  const { status, stderr } = spawnSync('taskset', args, { encoding: 'utf8' })
+  if (status !== 0) throw new Error(`cannot move to core ${cores}: ${stderr.trim()}`)
 }

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Child } from './children.ts'
-import { HOST, SERVER_CORE } from './machine.ts'
+import { HOST, moveToCores, SERVER_CORE } from './machine.ts'
 
 export interface ServerPlan {
   readonly name: string
@@ -66,6 +66,11 @@ export class ServerProcess {
   /** CPU time of all threads since the start, in microseconds, with a resolution of 10 ms. */
   cpuMicros(): number {
     return cpuTicks(readFileSync(`/proc/${this.#child.pid}/stat`, 'utf8')) * TICK_MICROS
+  }
+
+  /** `cores` is a list for `taskset`. */
+  moveTo(cores: string): void {
+    moveToCores(this.#child.pid, cores)
   }
 
   residentBytes(): number {
