@@ -378,6 +378,8 @@ export interface Outcome {
   readonly usage: Usage | null
   /** For LEASE: the token, if the lease was granted. */
   readonly token: Version | null
+  /** In a transaction over several slots: the time that decides about expiry, in ms since 1970. */
+  readonly nowMs?: number
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
    * A GET sets it only with the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.

@@ -11,4 +11,4 @@ export { type CommandCode, CommandRunner, createCollection, writesCollection } f
 export * from './sets.ts'
 export * from './sorted-sets.ts'
 export * from './streams.ts'
-export { isSameCommand, Trial, type TriedCommand } from './trial.ts'
+export { isRandomCommand, isSameCommand, Trial, type TriedCommand } from './trial.ts'

@@ -89,10 +89,14 @@ const RANDOM: ReadonlySet<number | undefined> = new Set([
   SortedSetCommand.Random,
 ])
 
+export function isRandomCommand(code: number | undefined): boolean {
+  return RANDOM.has(code)
+}
+
 /** Whether two commands differ at most in their random numbers. */
 export function isSameCommand(one: Buffer, other: Buffer): boolean {
   if (one[0] !== other[0]) return false
-  return RANDOM.has(one[0]) ? withoutRandomNumber(one).equals(withoutRandomNumber(other)) : one.equals(other)
+  return isRandomCommand(one[0]) ? withoutRandomNumber(one).equals(withoutRandomNumber(other)) : one.equals(other)
 }
 
 function withoutRandomNumber(command: Buffer): Buffer {

@@ -81,6 +81,11 @@ export class ScriptEngine {
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   }
 
+  /** A value for `ScriptInput.seed`. */
+  newSeed(): number {
+    return randomBelow(this.#options.random, 2 ** 32)
+  }
+
   /** Returns the error reply for a script that cannot be compiled, else `null`. */
   check(script: Script, user: string): string | null {
     this.#startedMs = this.#options.clock.now()
@@ -190,7 +195,7 @@ export class ScriptEngine {
       return instance
     }
     this.#module ??= new WebAssembly.Module(LUA_WASM)
-    const instance = new LuaInstance(this.#module, user, this.#version, randomBelow(this.#options.random, 2 ** 32))
+    const instance = new LuaInstance(this.#module, user, this.#version, this.newSeed())
     garbage.report(instance.memoryBytes)
     return instance
   }

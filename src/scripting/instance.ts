@@ -44,6 +44,8 @@ export interface ScriptInput {
   readonly args: readonly Buffer[]
   /** For the reply of the script. */
   readonly protocol: Protocol
+  /** For `math.random`, 32 bits. Default: the sequence of the last script continues. */
+  readonly seed?: number
 }
 
 interface Exports {
@@ -51,6 +53,7 @@ interface Exports {
   reserve(bytes: number): number
   output(): number
   create(version: number, seed: number): number
+  seed(seed: number): void
   compile(bytes: number): number
   forget(script: number): void
   run(script: number, keys: number, args: number, protocol: Protocol): number
@@ -200,7 +203,8 @@ export class LuaInstance {
   }
 
   /** Copies the input into the module. Returns the number of the script. */
-  #pass({ script, keys, args }: ScriptInput): number {
+  #pass({ script, keys, args, seed }: ScriptInput): number {
+    if (seed !== undefined) this.#exports.seed(seed)
     let size = SHA_LENGTH
     for (const key of keys) size += LENGTH_BYTES + key.length
     for (const arg of args) size += LENGTH_BYTES + arg.length

@@ -88,6 +88,29 @@ test('moves and scripts send commands, and not collections of 10 MB, to primarie
   assert.match(await say(`TTL ${queue}`), /^:8\d\d$/)
 })
 
+test('a script repeats its commands in each run, also those that depend on the time or on random numbers', async () => {
+  const scene = start(3)
+  const [queue, small] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'small')]
+  const say = await scene.connect('jackdaw-0')
+  await fill(say, 'RPUSH', queue, 1000, 1000)
+  const sources = [
+    ['', 'math.random(1e9)'],
+    ["for i = 1, 200 do redis.call('sadd', KEYS[2], i) end", "redis.call('spop', KEYS[2])"],
+    ['', "redis.call('xadd', KEYS[2], '*', 'a', 1)"],
+    ["redis.call('set', KEYS[2], 1, 'px', 9000)", "redis.call('pexpiretime', KEYS[2])"],
+    ["redis.call('set', KEYS[2], 1, 'pxat', 4e12)", "redis.call('pttl', KEYS[2])"],
+  ]
+  for (const [prepare, source] of sources) {
+    const body = `${prepare} local item
+      for i = 1, 3 do item = tostring(${source}) redis.call('rpush', KEYS[1], item) end
+      redis.call('del', KEYS[2])
+      return item`
+    assert.is(await cheaply(scene, 5000, () => say('EVAL', body, '2', queue, small)), await say(`RPOP ${queue}`))
+  }
+  const draw = (): Promise<string> => say('EVAL', 'return math.random(1e9)', '2', queue, small)
+  assert.is.not(await draw(), await draw())
+})
+
 test('XADD on a large stream of another member uses the present time, and stores the ID that it returns', async () => {
   const scene = start(3)
   const [stream, other] = [keyAt(scene, 1, 'stream'), keyAt(scene, 2, 'other')]

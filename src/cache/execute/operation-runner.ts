@@ -286,9 +286,14 @@ export class OperationRunner {
     return this.#found(slot, this.#store.peek(key, keyStart, keyEnd, this.state.found, slot, this.state.handle))
   }
 
+  /** The time that decides about the expiry of the key of an operation. */
+  protected nowMs(): number {
+    return this.#hybrid.physicalMs()
+  }
+
   /** Completes the state after a lookup, and describes the key in the result. */
   #found(slot: number, known: boolean): KeyState {
-    const state = this.state.set(slot, known, this.#hybrid.physicalMs())
+    const state = this.state.set(slot, known, this.nowMs())
     const { found, live } = state
     const result = this.#result
     result.existed = live

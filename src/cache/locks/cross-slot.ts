@@ -118,7 +118,7 @@ export class CrossSlotTransactions {
 
   /** Runs the operations while all locks are held. */
   #execute(attempt: Attempt, operations: OperationRunner): void {
-    const { clock, forwardTimeoutMs } = this.#context
+    const { clock, forwardTimeoutMs, hybrid } = this.#context
     const { request, deadlineMs, entries, keys } = attempt
     const startedMs = clock.now()
     const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
@@ -128,7 +128,7 @@ export class CrossSlotTransactions {
       return
     }
     request.timing?.enter('execute')
-    entries.beginRun()
+    entries.beginRun(hybrid.physicalMs())
     request.run(operations)
     const { guessed } = entries
     // The next attempt would take as long.

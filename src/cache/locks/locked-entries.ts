@@ -17,6 +17,7 @@ import type { EntryInfo, Store } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
+import { LOCK_MS } from '../options.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import type { Locked, LockedWrite } from '../remote/call-table.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
@@ -53,6 +54,8 @@ export class LockedEntries
   readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
   readonly #behind = new Set<number>()
   #hasLeases = false
+  /** The time of this run, in ms since 1970. */
+  nowMs = 0
 
   constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'mayMerge'>) {
     this.rules = rules
@@ -109,11 +112,15 @@ export class LockedEntries
     }
   }
 
-  /** Forgets the writes of the last run. */
-  beginRun(): void {
+  /**
+   * Forgets the writes of the last run. Keeps its time, so that commands which depend on the time
+   * repeat, unless that is older than a single run may take.
+   */
+  beginRun(nowMs: number): void {
+    if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
     this.#entries.clear()
     this.#written.clear()
-    this.commands.lacksMemory = false
+    this.commands.beginRun()
     for (const collection of this.#remote.values()) collection.beginRun()
     for (const [name, entry] of this.#locked) {
       const mayChangeInPlace = isCollection(entry.kind) && !this.commands.collections.has(entry.value)
@@ -198,10 +205,14 @@ export class LockedRunner extends OperationRunner {
     if (!this.#entries.isDeclared(operation))
       throw new CacheError('CROSS_SLOT', 'a transaction over several slots can only use the keys that it names')
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
-    if (remote === undefined) return super.run(operation, slot)
+    if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
     remote.needValue()
     // The guess is that the key is missing.
     return new Result()
+  }
+
+  protected override nowMs(): number {
+    return this.#entries.nowMs
   }
 }
 

@@ -7,7 +7,7 @@
  * when the results have arrived. Commands that do not depend on a guess are tried together. Only a
  * run without any guess counts.
  */
-import { CommandRunner, isSameCommand, type TriedCommand } from '../../collections/index.ts'
+import { CommandRunner, isRandomCommand, isSameCommand, type TriedCommand } from '../../collections/index.ts'
 import { MIN_DELTA_BYTES } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
@@ -106,10 +106,22 @@ export class RemoteCommands extends CommandRunner {
   readonly collections = new Map<Buffer, RemoteCollection>()
   /** A primary has had no memory for a command. */
   lacksMemory = false
+  /** The random commands on copies in this run, and the following ones of the last run. */
+  readonly #random: Buffer[] = []
+  #randomCount = 0
+
+  beginRun(): void {
+    this.lacksMemory = false
+    this.#randomCount = 0
+  }
 
   override run(command: Buffer, start: number, end: number, found: Entry | null): ErrorCode | null {
     const remote = found === null ? undefined : this.collections.get(found.value)
-    if (found === null || remote === undefined) return super.run(command, start, end, found)
+    if (found === null || remote === undefined) {
+      if (!isRandomCommand(command[start])) return super.run(command, start, end, found)
+      const repeated = this.#asInLastRun(command.subarray(start, end))
+      return super.run(repeated, 0, repeated.length, found)
+    }
     const tried = remote.next(command.subarray(start, end))
     if (tried === 'too many') return 'TRY_AGAIN'
     if (tried === null) {
@@ -127,5 +139,13 @@ export class RemoteCommands extends CommandRunner {
     if (tried.emptied) this.collection.create(found.kind as CollectionKind)
     else this.collection.open(found.value, found.valueStart, found.valueEnd)
     return tried.error
+  }
+
+  /** The command with its earlier random number. Later commands may depend on the chosen items. */
+  #asInLastRun(command: Buffer): Buffer {
+    const i = this.#randomCount++
+    const last = this.#random[i]
+    this.#random[i] = last !== undefined && isSameCommand(last, command) ? last : Buffer.from(command)
+    return this.#random[i]
   }
 }

@@ -482,7 +482,7 @@ static int collect_garbage(lua_State *L) {
 
 /*
  * math.random is lrand48 of POSIX, as in Redis, so a seed gives the same numbers. The sequence goes
- * on from script to script, except for a script that sets a seed.
+ * on from script to script, unless the script or the host sets a seed.
  */
 static uint64_t random_sequence, script_sequence;
 static int seeded;
@@ -627,9 +627,12 @@ static void *allocate(void *context, void *block, size_t old_size, size_t size) 
   return NULL;
 }
 
+/* Begins a new sequence of math.random. */
+EXPORT("seed") void seed_random(uint32_t seed) { random_sequence = (uint64_t)seed << 16 | 0x330E; }
+
 /* To be called once. `version` is that of Redis, with one byte for each part. */
 EXPORT("create") int create(int version, uint32_t seed) {
-  random_sequence = (uint64_t)seed << 16 | 0x330E;
+  seed_random(seed);
   state = lua_newstate(allocate, NULL);
   if (state == NULL) return 0;
   lua_pushcfunction(state, prepare);

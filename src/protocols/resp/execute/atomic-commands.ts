@@ -233,7 +233,7 @@ export function executeCommand(
     const outcome = execute(operation)
     if (outcome.error !== null)
       reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
-    else action.writeReply(reply, outcome, args, action.needsTime === true ? cache.nowMs : 0)
+    else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)

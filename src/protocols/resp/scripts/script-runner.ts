@@ -257,9 +257,14 @@ export class ScriptRunner implements Scripts {
 
   #prepared(session: Session, input: ScriptInput, readOnly: boolean): PreparedScript {
     const times: Buffer[] = []
+    let seeded: ScriptInput | null = null
     return {
       readOnly,
-      run: (unit) => this.#runAtomically(session, input, readOnly, unit, times),
+      run: (unit) => {
+        // Each run gets the same numbers from `math.random`, so that it repeats its commands.
+        if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
+        return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
+      },
       encode: () => {
         // Another member does not say which of the keys the script has read.
         for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
