@@ -90,13 +90,8 @@ export const MAX_WRITTEN_BYTES = 60 * 1024 * 1024
 /** A larger collection stays at its primary. Higher: fewer round trips, and larger messages. */
 export const MAX_COPIED_COLLECTION_BYTES = 4096
 /**
- * Rounds of trials after which the collections are fetched instead. Higher: slots stay locked for
- * longer by a script whose commands differ in each run. Lower: more collections are copied.
- */
-export const MAX_TRIAL_ROUNDS = 16
-/**
- * One run guesses up to `MIN_GUESSES + GUESS_GROWTH * known results` commands on a collection.
- * Higher: fewer rounds, and more commands are tried in vain.
+ * One run guesses up to `MIN_GUESSES` commands on a collection, plus `GUESS_GROWTH` times the most
+ * results that one round has added. Higher: fewer rounds, and more commands are tried in vain.
  */
 export const MIN_GUESSES = 64
 export const GUESS_GROWTH = 3

@@ -88,6 +88,41 @@ test('moves and scripts send commands, and not collections of 10 MB, to primarie
   assert.match(await say(`TTL ${queue}`), /^:8\d\d$/)
 })
 
+/** Each step reads the item that the last one has named. Item `i` begins with `i`. */
+const CHAIN = `local at = 0
+  for i = 1, tonumber(ARGV[1]) do at = redis.call('lindex', KEYS[1], at):match('%d+') + 1 end
+  redis.call('set', KEYS[2], at)
+  return redis.call('rpush', KEYS[1], at) and at`
+
+test('the bytes for many dependent commands do not depend on the size of the collection', async () => {
+  const scene = start(3)
+  const [list, other] = [keyAt(scene, 1, 'list'), keyAt(scene, 2, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  for (const items of [10_000, 30_000]) {
+    await fill(say, 'RPUSH', list, items, 100)
+    assert.is(await cheaply(scene, 50_000, () => say('EVAL', CHAIN, '2', list, other, '60')), ':60')
+  }
+})
+
+test('a collection is copied once the commands and results of all runs are as large as it is', async () => {
+  const scene = start(3)
+  const [list, other] = [keyAt(scene, 1, 'list'), keyAt(scene, 2, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  await fill(say, 'RPUSH', list, 5000, 10)
+  assert.is(await cheaply(scene, 200_000, () => say('EVAL', CHAIN, '2', list, other, '5000')), ':5000')
+})
+
+test('a script whose trials do not end in time fails, writes nothing and releases its locks', async () => {
+  const scene = start(3)
+  const [list, other] = [keyAt(scene, 1, 'list'), keyAt(scene, 2, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  await fill(say, 'RPUSH', list, 10_000, 100)
+  scene.run.network.options = { ...scene.run.network.options, minDelayMs: 50, maxDelayMs: 50 }
+  const body = `redis.call('set', KEYS[2], 'early') redis.call('rpush', KEYS[1], 'early') ${CHAIN}`
+  assert.match(await say('EVAL', body, '2', list, other, '5000'), /^-TRYAGAIN .* did not end within 5000 ms/)
+  assert.equal([await say(`LLEN ${list}`), await say(`GET ${other}`)], [':10000', '$-1'])
+})
+
 test('a script repeats its commands in each run, also those that depend on the time or on random numbers', async () => {
   const scene = start(3)
   const [queue, small] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'small')]

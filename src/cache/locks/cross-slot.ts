@@ -31,7 +31,6 @@ import {
   LOCK_MS,
   MAX_LOCK_WAIT_MS,
   MAX_LOCKED_KEYS,
-  MAX_TRIAL_ROUNDS,
   MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
 } from '../options.ts'
@@ -62,8 +61,6 @@ interface Attempt {
   readonly deadlineMs: number
   /** When the first lock was known to be granted. It ends `LOCK_MS` after it was granted. */
   lockedMs: number
-  /** Rounds of trials so far. */
-  rounds: number
   readonly id: string
   /** By the names of the primaries, in the order of locking. */
   readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
@@ -112,7 +109,7 @@ export class CrossSlotTransactions {
     }
     const entries = new LockedEntries(store, ownership)
     const id = `${this.#context.name()} ${++this.#lastNumber}`
-    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, rounds: 0, id, keys, entries }
+    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, id, keys, entries }
     this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
   }
 
@@ -123,7 +120,7 @@ export class CrossSlotTransactions {
     const startedMs = clock.now()
     const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
     // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
-    if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2 || (attempt.rounds > 0 && startedMs >= deadlineMs)) {
+    if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2) {
       this.#abort(attempt, keys.length, null)
       return
     }
@@ -134,6 +131,8 @@ export class CrossSlotTransactions {
     // The next attempt would take as long.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
     if (isTooSlow && (entries.hasWrites || guessed.length > 0)) this.#abort(attempt, keys.length, tooSlow())
+    else if (guessed.length > 0 && clock.now() >= deadlineMs)
+      this.#abort(attempt, keys.length, tooManySteps(forwardTimeoutMs))
     else if (guessed.length > 0) this.#try(attempt, guessed, () => this.#execute(attempt, operations))
     else if (entries.needsMissingMemory) this.#abort(attempt, keys.length, unchangedError('OUT_OF_MEMORY'))
     else this.#commit(attempt)
@@ -141,13 +140,12 @@ export class CrossSlotTransactions {
 
   /** Gets what the last run has guessed. All primaries are called, which renews their locks. */
   #try(attempt: Attempt, guessed: readonly RemoteCollection[], done: () => void): void {
-    const fetches = ++attempt.rounds > MAX_TRIAL_ROUNDS
     const sentMs = this.#context.clock.now()
     attempt.request.timing?.enter('forward')
     const ask = ([name, keys]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
       const slots = new Set(keys.map((key) => slotOf(key)))
       const own = guessed.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
-      const request = { id: attempt.id, trials: own.map((collection) => collection.request(fetches)) }
+      const request = { id: attempt.id, trials: own.map((collection) => collection.request()) }
       const answered: CallDone<ValueOf<typeof TRY.response>> = (failure, reply) => {
         if (failure === 'too large') asked(tooLarge('writes', MAX_WRITTEN_BYTES))
         else if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
@@ -164,7 +162,9 @@ export class CrossSlotTransactions {
         this.#abort(attempt, attempt.keys.length, results.find((result) => result instanceof CacheError) ?? null)
       else {
         attempt.lockedMs = sentMs
-        done()
+        // This member answers at once, and many rounds must not block it.
+        if (attempt.keys.every(([name]) => name === this.#context.name())) this.#context.clock.soon(done)
+        else done()
       }
     })
   }
@@ -289,6 +289,14 @@ function tooSlow(): CacheError {
   return new CacheError(
     'TRY_AGAIN',
     `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`,
+  )
+}
+
+function tooManySteps(timeoutMs: number): CacheError {
+  return new CacheError(
+    'TRY_AGAIN',
+    `the commands on collections of several slots did not end within ${timeoutMs} ms: nothing was written. ` +
+      'Each command that depends on the one before takes a round trip, unless all keys have the same hash tag',
   )
 }
 

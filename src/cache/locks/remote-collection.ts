@@ -6,6 +6,10 @@
  * A transaction runs in one turn and cannot wait for a result. So it gets a guess, and runs again
  * when the results have arrived. Commands that do not depend on a guess are tried together. Only a
  * run without any guess counts.
+ *
+ * Each round repeats the earlier commands, so a long chain of dependent ones is cheaper on a copy.
+ * The collection is therefore fetched once the commands and results of all runs are as large as it
+ * is. That at most doubles a cost that does not depend on its size (the ski rental problem).
  */
 import { CommandRunner, isRandomCommand, isSameCommand, type TriedCommand } from '../../collections/index.ts'
 import { MIN_DELTA_BYTES } from '../../model/delta.ts'
@@ -17,6 +21,8 @@ import type { TrialRequest, TrialResponse } from '../remote/call-table.ts'
 
 /** A loop with up to this many commands on one key gets its last results as guesses. */
 const LOOP_COMMANDS = 4
+/** The lengths and flags of a command and its result in messages. */
+const STEP_BYTES = 24
 
 interface Step {
   readonly command: Buffer
@@ -34,6 +40,11 @@ export class RemoteCollection {
   #guessed: Buffer[] = []
   #needsValue = false
   #wasRefused = false
+  /** The position of the last run, and the most by which a run has exceeded the one before. */
+  #lastPosition = 0
+  #mostGained = 0
+  /** Size of the commands and results of all runs. */
+  #usedBytes = 0
 
   constructor(entry: Entry, bytes: number) {
     // A collection of one item, so long that a change of its expiry is a delta.
@@ -49,6 +60,7 @@ export class RemoteCollection {
   }
 
   beginRun(): void {
+    this.#lastPosition = this.#position
     this.#position = 0
     this.#guessed = []
     this.#needsValue = false
@@ -72,7 +84,8 @@ export class RemoteCollection {
       return step.tried
     }
     steps.length = this.#position
-    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * steps.length) {
+    this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
+    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * this.#mostGained) {
       // A loop that ignores the error may wait for an empty collection.
       this.#wasRefused = !this.#wasRefused
       return this.#wasRefused ? 'too many' : null
@@ -82,12 +95,12 @@ export class RemoteCollection {
     return last?.tried ?? null
   }
 
-  /** What the primary must do for the next run. `fetches`: it sends the value in any case. */
-  request(fetches: boolean): TrialRequest {
+  /** What the primary must do for the next run. */
+  request(): TrialRequest {
     const { entry } = this
     const { ms, counter, writer } = entry
     const base = { key: entry.keyBytes(), ms, counter, writer }
-    if (fetches || this.#needsValue) return { ...base, earlier: [], commands: [] }
+    if (this.#needsValue || this.#usedBytes >= this.bytes) return { ...base, earlier: [], commands: [] }
     const earlier = this.#steps.flatMap(({ command, tried }) => (tried.changed ? [tried.effect ?? command] : []))
     return { ...base, earlier, commands: this.#guessed }
   }
@@ -97,6 +110,7 @@ export class RemoteCollection {
     if (value !== null) this.entry.setValue(value)
     for (const [i, command] of this.#guessed.slice(0, tried.length).entries())
       this.#steps.push({ command, tried: tried[i] as TriedCommand })
+    for (const step of this.#steps) this.#usedBytes += step.command.length + step.tried.results.length + STEP_BYTES
   }
 }
 
