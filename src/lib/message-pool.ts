@@ -49,6 +49,12 @@ export class MessagePool {
     return chunk.bytes.subarray(at, at + length)
   }
 
+  copyOf(message: Buffer): Buffer {
+    const copy = this.allocate(message.length)
+    copy.set(message)
+    return copy
+  }
+
   /** The message is no longer used. */
   free(message: Buffer): void {
     const chunk = this.#chunks.get(message.buffer)

@@ -75,6 +75,13 @@ export const FLUSH_BYTES = 64 * 1024
 export const COLLECT_MS = 5
 /** The same for acknowledgements. Higher: fewer messages, and a larger backlog. */
 export const ACK_DELAY_MS = 25
+/** Time for applying streams in one turn, plus one message. Higher: longer pauses. */
+export const STREAM_TURN_MS = 5
+/**
+ * A member that is busy and behind applies streams for this multiple of the time that other work
+ * takes. Lower: it may not catch up. Higher: its requests wait for longer.
+ */
+export const STREAM_SHARE = 2
 /** Shortest time between two requests of a replica for a heartbeat. Lower: more messages. */
 export const REFRESH_MS = 50
 /**

@@ -57,6 +57,7 @@ import { OwnershipTransfer } from './ownership/transfer.ts'
 import { AckWaiters } from './replicas/ack-waiters.ts'
 import { Replicas } from './replicas/replicas.ts'
 import { ReplicationInfo } from './replication-info.ts'
+import { StreamInbox } from './stream/inbox.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { IN_SYNC_SPAN_MS, type ReplicationSender } from './stream/sender.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
@@ -92,6 +93,7 @@ export class Replication {
   readonly #evictedKeys: EvictedKeys
   readonly #localReplicas: LocalReplicas
   readonly #copyMerge: CopyMerge
+  readonly #inbox: StreamInbox
   readonly #failoverFetch: FailoverFetch
   readonly #lostSlots: LostSlots
   readonly #failover: Failover
@@ -149,6 +151,7 @@ export class Replication {
       changesUntilMs: (owner) => this.#localReplicas.changesUntilMs(owner),
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
+    this.#inbox = new StreamInbox(options.clock)
     const discards = new Discards(options)
     const context = {
       ...options,
@@ -556,7 +559,7 @@ export class Replication {
   replicationLinks(): { dialled(link: PeerLink): PeerLinkEvents; accepted(link: PeerLink): PeerLinkEvents } {
     return {
       dialled: (link) => this.#dialled(link, this.#replicas.sender(link.peer)),
-      accepted: (link) => this.#localReplicas.accepted(link),
+      accepted: (link) => this.#inbox.before(this.#localReplicas.accepted(link)),
     }
   }
 
@@ -633,6 +636,7 @@ export class Replication {
     this.#lease.close()
     this.#expiryTombstones.close()
     this.#copyMerge.close()
+    this.#inbox.close()
     this.#context.discards.close()
     this.#routingTables.close()
   }
