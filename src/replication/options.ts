@@ -175,11 +175,19 @@ export const FULL_OWNER_MS = 30_000
 export const DELETE_COPY_AFTER_MS = 10_000
 /** How long the owner then waits for the last acknowledgements. Below `CALL_TIMEOUT_MS`. */
 export const IN_SYNC_BEFORE_DELETE_MS = 500
-/** Entries of deleted copies that are removed in one turn, which takes one or two ms. */
+/**
+ * Entries of deleted copies, or of a discard in a large slot, that are removed in one turn. That
+ * takes a few ms. Higher: longer pauses.
+ */
 export const DELETED_ENTRIES_PER_TURN = 512
 
 // Transfer of ownership
 
+/**
+ * Slots in one transfer, and in one turn of a failover. Higher: longer pauses, by up to 10 ms for
+ * each thousand. Lower: more terms, and stops take longer.
+ */
+export const MAX_TAKEN_SLOTS = 1024
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
 /** Period in which the target of a transfer checks whether its requested entries have arrived. */

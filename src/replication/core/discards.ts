@@ -9,6 +9,7 @@ import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { LARGE_SLOT_ENTRIES } from '../../model/slot.ts'
 import { compareStamps } from '../../model/version.ts'
+import { DELETED_ENTRIES_PER_TURN } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 
 interface Discard {
@@ -59,12 +60,13 @@ export class Discards {
   #step(discard: Discard): boolean {
     const store = this.#store
     const selected: Entry[] = []
+    const most = store.slotEntries(discard.slot) > LARGE_SLOT_ENTRIES ? DELETED_ENTRIES_PER_TURN : LARGE_SLOT_ENTRIES
     let examined = 0
     const examine = (entry: Entry): boolean => {
       if (discard.selects(entry)) selected.push(entry.copy(false))
-      return ++examined <= LARGE_SLOT_ENTRIES
+      return ++examined <= most
     }
-    discard.position = store.scanSlot(discard.slot, discard.position, examine, LARGE_SLOT_ENTRIES)
+    discard.position = store.scanSlot(discard.slot, discard.position, examine, most)
     for (const entry of selected) {
       store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
       discard.removed(entry)

@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { Entry } from '../../../src/model/entry.ts'
 import { LARGE_SLOT_ENTRIES, slotOf } from '../../../src/model/slot.ts'
 import { Discards } from '../../../src/replication/core/discards.ts'
+import { DELETED_ENTRIES_PER_TURN } from '../../../src/replication/options.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { newStore } from '../fakes.ts'
 
@@ -36,7 +37,7 @@ test('a large slot takes several turns, and keeps the entries that arrive meanwh
     ({ ms }) => ms > 10,
     () => removed++,
   )
-  assert.ok(removed < 1.1 * LARGE_SLOT_ENTRIES && discards.isPending(SLOT))
+  assert.ok(removed < 1.1 * DELETED_ENTRIES_PER_TURN && discards.isPending(SLOT))
   assert.equal([discards.covers(entryOf('a', 10), SLOT), discards.covers(entryOf('a', 11), SLOT)], [false, true])
   for (let i = 0; i < 100; i++) store.apply(entryOf(`new ${i}`, count + 1), 0)
   clock.advance(10)
