@@ -103,7 +103,7 @@ export const SNAPSHOT_WINDOW_BYTES = 1024 * 1024
 /** Entries read for snapshots in one turn, which takes a few ms. Higher: longer pauses. */
 export const MAX_SNAPSHOT_ENTRIES_READ = 8192
 /** Entries in a snapshot message. Higher: longer pauses of the member that applies them. */
-export const MAX_SNAPSHOT_ENTRIES = 1024
+export const MAX_SNAPSHOT_ENTRIES = 512
 /** In a turn that has lasted so long, further messages wait. Higher: longer pauses. */
 export const SNAPSHOT_TURN_MS = 5
 

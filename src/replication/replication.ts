@@ -9,6 +9,7 @@
 
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { coalesced, untilNext } from '../lib/clock.ts'
+import { MessagePool } from '../lib/message-pool.ts'
 import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, INVALIDATED } from '../model/entry.ts'
@@ -721,6 +722,8 @@ export class Replication {
     const { clock, logger } = this.#context
     // Messages wait for a discard or a later turn. Without acknowledgements, the sender pauses.
     const waiting: Buffer[] = []
+    // A buffer that has waited would only be freed by a collection of the whole heap.
+    const memory = new MessagePool()
     let turnBeganMs: number | null = null
     const endTurn = coalesced(clock, 'soon', () => {
       turnBeganMs = null
@@ -728,7 +731,10 @@ export class Replication {
     const applyFirst = closeOnMalformed(link, logger, {
       message: (message) => {
         if (!this.#applySnapshot(link, message)) clock.after(RETRY_MS, next)
-        else if (waiting.shift() !== undefined && waiting.length > 0) clock.soon(next)
+        else {
+          memory.free(message)
+          if (waiting.shift() !== undefined && waiting.length > 0) clock.soon(next)
+        }
       },
       closed: () => {},
     })
@@ -741,7 +747,7 @@ export class Replication {
         endTurn()
         const mayApply = waiting.length === 0 && clock.now() - turnBeganMs < SNAPSHOT_TURN_MS
         if (mayApply && this.#applySnapshot(link, message)) return
-        if (waiting.push(Buffer.from(message)) === 1) clock.soon(next)
+        if (waiting.push(memory.copyOf(message)) === 1) clock.soon(next)
       },
       closed: () => {
         waiting.length = 0

@@ -12,8 +12,8 @@ import type { Duplex } from 'node:stream'
 import { garbage } from '../lib/garbage.ts'
 
 const HEADER_BYTES = 5
-/** Smaller messages are left to the collector. */
-const MIN_BYTES = 64 * 1024
+/** Smaller messages are left to the collector. Node cuts their buffers from a shared one. */
+const MIN_BYTES = 32 * 1024
 
 type Written = (error?: Error | null) => void
 

@@ -112,8 +112,9 @@ export class FakeLink implements PeerLink {
     this.#receive = receive
   }
 
-  send(message: Buffer): void {
+  send(given: Buffer): void {
     if (!this.open) return
+    const message = Buffer.from(given)
     this.sent.push(message)
     if (this.#held) this.#heldBack.push(message)
     else this.#deliver(message)

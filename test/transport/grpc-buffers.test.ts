@@ -24,7 +24,7 @@ function frameOf(bytes: number): Buffer {
 test('frames arrive intact wherever the reads from the socket divide them', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed)
-    const frames = Array.from({ length: 12 }, () => frameOf([0, 10, 70_000, 200_000][randomBelow(random, 4)] as number))
+    const frames = Array.from({ length: 12 }, () => frameOf([0, 10, 40_000, 200_000][randomBelow(random, 4)] as number))
     const bytes = Buffer.concat(frames)
     const ends = frames.map((_, i) => Buffer.concat(frames.slice(0, i + 1)).length + randomBelow(random, 8) - 2)
     for (let at = 0; at < bytes.length; at += randomBelow(random, 65_536)) ends.push(at)
@@ -42,6 +42,13 @@ test('frames arrive intact wherever the reads from the socket divide them', asyn
     }
     assert.ok(Buffer.concat(received).equals(bytes), `seed ${seed}`)
   }
+})
+
+test('a sent frame of the size of a snapshot message is freed', async () => {
+  const [stream, frame] = [new Duplex({ read: () => {}, write: (_frame, _, done) => done() }), frameOf(40_000)]
+  discardUsedBuffers(stream)
+  await new Promise((written) => stream.write(frame, written))
+  assert.equal(await areFreed([frame]), [true])
 })
 
 test('both ends of a stream free what gRPC has sent and received of large messages', async () => {

@@ -370,7 +370,7 @@ function connectAsOutsider(port: number, body: Buffer): { readonly closed: () =>
     te: 'trailers',
   })
   call.on('error', () => {})
-  call.write(body)
+  call.write(body, () => {})
   return { closed: () => session.closed || session.destroyed, end: () => session.destroy() }
 }
 

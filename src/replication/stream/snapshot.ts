@@ -160,7 +160,7 @@ export class SnapshotSender {
     }
     const jobs = this.#jobs.slice(0, finished.length + (this.#position === null ? 0 : 1))
     this.#jobs.splice(0, finished.length)
-    const message = this.#writer.toBuffer()
+    const message = this.#writer.view()
     this.#inFlight.push({ number, bytes: message.length, jobs, finished })
     this.#inFlightBytes += message.length
     this.#totals.bytes += message.length
