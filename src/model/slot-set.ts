@@ -52,6 +52,11 @@ export class SlotSet {
     this.#size--
   }
 
+  /** A new set with the lowest `count` slots. */
+  first(count: number): SlotSet {
+    return SlotSet.of(this[Symbol.iterator]().take(count))
+  }
+
   /** The lowest slot from `from` on, or `SLOT_COUNT` if there is none. */
   next(from: number): number {
     let slot = this.#size === 0 ? SLOT_COUNT : from

@@ -36,6 +36,7 @@ import {
   CALL_TIMEOUT_MS,
   IDLE_TRANSFER_MS,
   MAX_ROUND_MS,
+  MAX_TAKEN_SLOTS,
   MINORITY_WAIT_MS,
   RETRY_MS,
   TURN_MS,
@@ -399,9 +400,11 @@ export class Failover {
     this.#parts.failoverFetch.get(slots, failoverFetch, take)
   }
 
-  /** Calls `again` later with a slot that is still discarding entries. */
-  #take(slots: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
+  /** Calls `again` later with the slots beyond one turn, and with those that discard entries. */
+  #take(ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
     const { clock, discards, table, hybrid, members, self, logger } = this.#context
+    const slots = ready.first(MAX_TAKEN_SLOTS)
+    if (slots.size < ready.size) clock.after(0, () => again(ready.copy().removeAll(slots)))
     let floor: Stamp = ZERO_STAMP
     const taken = new SlotSet()
     const lostOfThese = new SlotSet()

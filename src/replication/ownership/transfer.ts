@@ -33,6 +33,7 @@ import {
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
   MAX_REMEMBERED_OFFERS,
+  MAX_TAKEN_SLOTS,
   TAKE_BACK_MS,
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
@@ -224,8 +225,9 @@ export class OwnershipTransfer {
     const nowMs = clock.now()
     if (!view().isPresent(target.name, target.generation) || !view().isAvailable(target.name)) return
     const sender = this.#replicas.sender(target)
-    const slots = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
-    for (const slot of slots) if (sender?.inSync(slot, nowMs) !== true) slots.delete(slot)
+    const movable = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
+    for (const slot of movable) if (sender?.inSync(slot, nowMs) !== true) movable.delete(slot)
+    const slots = movable.first(MAX_TAKEN_SLOTS)
     const [first] = slots
     if (first === undefined) return
     // The new term keeps the kind of the old one: a minority term must not become a quorum term.

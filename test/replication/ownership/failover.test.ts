@@ -14,6 +14,7 @@ import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.t
 import type { Discards } from '../../../src/replication/core/discards.ts'
 import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { MAX_TAKEN_SLOTS } from '../../../src/replication/options.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
@@ -137,6 +138,12 @@ test('a slot is not taken before its copy has discarded the entries that may hav
   scene.discards.isPending = () => false
   scene.clock.advance(100)
   assert.is(scene.table.role(SLOT), Role.Primary)
+})
+
+test('many slots are taken over several turns', () => {
+  const scene = new Scene()
+  const byTerm = [...scene.table.primariesByTerm().values()].map(({ size }) => size)
+  assert.equal([Math.max(...byTerm), scene.table.primaries], [MAX_TAKEN_SLOTS, SLOT_COUNT - 1])
 })
 
 test('a slow copy delays only the slots that it is needed for', () => {

@@ -13,6 +13,7 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { Role } from '../../../src/replication/core/slot-table.ts'
+import { MAX_TAKEN_SLOTS } from '../../../src/replication/options.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
@@ -290,6 +291,14 @@ test('a leaving member transfers all slots to its replica, with a short pause an
   assert.is(scene.a.transfer.transferredTotal, 10)
   assert.is(scene.a.transfer.revertedTotal, 0)
   assert.ok(scene.a.transfer.longestPauseMs <= 2 * TICK_MS + 5, `${scene.a.transfer.longestPauseMs} ms`)
+})
+
+test('many slots move in several transfers', () => {
+  const scene = new Scene().owning(Array.from({ length: 2 * MAX_TAKEN_SLOTS + 5 }, (_, slot) => slot))
+  scene.leave()
+  scene.clock.advance(300)
+  const byTerm = [...scene.b.table.primariesByTerm().values()].map(({ size }) => size)
+  assert.equal(byTerm, [MAX_TAKEN_SLOTS, MAX_TAKEN_SLOTS, 5])
 })
 
 test('the target is importing until it reads the transfer record or the offer expires', () => {
