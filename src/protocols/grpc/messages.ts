@@ -191,8 +191,7 @@ const ACKS = new Map<AckMessage, AckMode>([
 /** An unknown mode may have stronger guarantees, so it is rejected. */
 export function readAck(ack: AckMessage, fallback: AckMode): AckMode {
   const mode = ack === 'ACK_UNSPECIFIED' ? fallback : ACKS.get(ack)
-  if (mode === undefined)
-    throw new CacheError('BODY_INVALID', 'ack is not one of AckMode.Local, AckMode.Replica and AckMode.All')
+  if (mode === undefined) throw new CacheError('BODY_INVALID', 'ack is not one of ACK_LOCAL, ACK_REPLICA and ACK_ALL')
   return mode
 }
 

@@ -210,7 +210,8 @@ test('the acknowledgement mode is passed with each write', () =>
       asked.flatMap((ack) => [ack, ack]),
     )
     for (const method of ['Set', 'Delete']) {
-      const { code, name } = await client.call<Failure>(method, { key, value, ack: 9 })
+      const { code, name, details } = await client.call<Failure>(method, { key, value, ack: 9 })
+      assert.match(details, 'ACK_LOCAL, ACK_REPLICA and ACK_ALL')
       assert.equal({ code, name }, { code: status.INVALID_ARGUMENT, name: 'body_invalid' })
     }
     assert.is(cache.acks.length, 8)
