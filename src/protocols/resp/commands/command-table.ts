@@ -137,11 +137,11 @@ export class CommandTable {
  * `find`. Throws `ReplyError`.
  */
 export function resolveCommand(found: ResolvedCommand | undefined, args: Arguments): ResolvedCommand {
-  if (found === undefined) throw new ReplyError(unknownCommand(args), 'latin1')
+  if (found === undefined) throw unknownCommand(args)
   let command = found
   if (found.action.kind === 'container' && args.count > 1) {
     const child = found.subcommands.find((candidate) => args.is(1, candidate.row.name))
-    if (child === undefined) throw new ReplyError(unknownSubcommand(args, found.row.name), 'latin1')
+    if (child === undefined) throw unknownSubcommand(args, found.row.name)
     command = child
   }
   if (!command.accepts(args.count)) throw new ReplyError(wrongNumberOfArguments(command.name))
@@ -152,22 +152,34 @@ export function resolveCommand(found: ResolvedCommand | undefined, args: Argumen
 const SHOWN_BYTES = 128
 
 /** In latin1, because the client may have sent any bytes. */
-function unknownCommand(args: Arguments): string {
+export class UnknownCommandError extends ReplyError {
+  /** Such as `command 'nosuch'`, without the arguments, which may be values. */
+  readonly subject: string
+
+  constructor(subject: string, details: string = '') {
+    super(`ERR unknown ${subject}${details}`, 'latin1')
+    this.subject = subject
+  }
+}
+
+function unknownCommand(args: Arguments): UnknownCommandError {
   const name = untilZero(args, 0, SHOWN_BYTES)
   const reason = whyUnsupported(name.toLowerCase())
   // Libraries recognise a missing command by the first words.
-  if (reason !== null) return `ERR unknown command '${name}': ${reason}`
+  if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`)
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {
     shown += `'${untilZero(args, i, SHOWN_BYTES - shown.length)}' `
   }
-  return `ERR unknown command '${name}', with args beginning with: ${shown}`
+  return new UnknownCommandError(`command '${name}'`, `, with args beginning with: ${shown}`)
 }
 
-/** In latin1. `container` is in upper case. */
-function unknownSubcommand(args: Arguments, container: string): string {
+/** `container` is in upper case. */
+function unknownSubcommand(args: Arguments, container: string): UnknownCommandError {
   const name = untilZero(args, 1, SHOWN_BYTES)
-  return `ERR unknown subcommand '${name}'. ${whyUnsupported(`${container}|${name}`.toLowerCase()) ?? `Try ${container} HELP`}.`
+  const reason = whyUnsupported(`${container}|${name}`.toLowerCase())
+  if (reason !== null) return new UnknownCommandError(`subcommand '${name}'. ${reason}.`)
+  return new UnknownCommandError(`subcommand '${name}'`, `. Try ${container} HELP.`)
 }
 
 /** Redis quotes arguments as C strings, which end at the first zero byte. */

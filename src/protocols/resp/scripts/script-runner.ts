@@ -20,7 +20,12 @@ import {
   type ScriptInput,
 } from '../../../scripting/index.ts'
 import { checkChannel } from '../commands/arguments/name-argument.ts'
-import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
+import {
+  type CommandTable,
+  type ResolvedCommand,
+  resolveCommand,
+  UnknownCommandError,
+} from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
@@ -498,10 +503,9 @@ function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
     return resolveCommand(table.find(args), args)
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error
-    if (!error.message.startsWith('ERR unknown')) throw new ReplyError(WRONG_ARITY)
-    // Unlike in Redis, the error names the command. Its arguments may be values.
-    const [, name] = /^ERR unknown (.*?)(, with args.*|\. Try .*)?$/s.exec(error.message) ?? []
-    throw new ReplyError(`${UNKNOWN_COMMAND}: ${name}`, 'latin1')
+    if (!(error instanceof UnknownCommandError)) throw new ReplyError(WRONG_ARITY)
+    // Unlike in Redis, the error names the command.
+    throw new ReplyError(`${UNKNOWN_COMMAND}: ${error.subject}`, 'latin1')
   }
 }
 
