@@ -222,11 +222,19 @@ export type ErrorCode = keyof typeof ERRORS
 
 export class CacheError extends Error {
   readonly code: ErrorCode
+  /** The message without text of the client. The refusal log shows it to other users. */
+  readonly reason: string
 
-  constructor(code: ErrorCode, message: string, options?: { readonly cause?: unknown }) {
+  constructor(code: ErrorCode, message: string, options?: { readonly cause?: unknown; readonly reason?: string }) {
     super(message, options)
     this.name = 'CacheError'
     this.code = code
+    this.reason = options?.reason ?? message
+  }
+
+  /** An error whose message quotes text of the client. `describe` gets it with its quotes. */
+  static quoting(code: ErrorCode, text: string, describe: (quoted: string) => string): CacheError {
+    return new CacheError(code, describe(JSON.stringify(text)), { reason: describe('"…"') })
   }
 
   get row(): ErrorRow {

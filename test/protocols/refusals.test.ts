@@ -29,4 +29,15 @@ test('a denied write is reported with its command and client, and a miss is not'
   }
 })
 
+test('the reason of an HTTP error has no text of the client, and keeps its own quotes', async () => {
+  const servers = await startAllServers(localCache().cache, accessWith('user web on >pw ~* +@all'))
+  try {
+    for (const line of ['GET /v1/k?secret=1', 'PUT /v1/k?keep=secret']) await servers.ask(['http', line], 'web')
+    const reasons = servers.requests.refusals.rows().map(({ reason }) => reason.split(':')[0])
+    assert.equal(reasons.sort(), ['keep must be "ttl", "tags" or "ttl,tags"', 'there is no parameter "…"'])
+  } finally {
+    await servers.close()
+  }
+})
+
 test.run()

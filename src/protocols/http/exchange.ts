@@ -254,7 +254,7 @@ export class Exchange implements Requester {
   }
 
   /** `fail` does this itself. */
-  reportRefusal({ code, message }: CacheError): void {
+  reportRefusal({ code, reason }: CacheError): void {
     const route = this.#route
     const { name } = this.#connection
     // A browser asks for icons, and sends its password only after an error.
@@ -264,8 +264,7 @@ export class Exchange implements Requester {
       command: route === null ? '' : `${route.method} ${route.path}`,
       isUnknown: route === null,
       code: publicCode(code),
-      // Messages have text of the client in double quotes.
-      reason: message.replace(/".*"/s, '"…"'),
+      reason,
       isRoutine: isBrowsing || code === 'PRECONDITION_FAILED',
       clientAddress: this.#login.address,
       clientName: name,

@@ -187,9 +187,10 @@ export function readKeys(body: Buffer, maxKeyBytes: number): Buffer[] {
 
 export function checkLength(value: Buffer, maxValueBytes: number, key: Buffer): void {
   if (value.length <= maxValueBytes) return
-  throw new CacheError(
+  throw CacheError.quoting(
     'VALUE_TOO_LARGE',
-    `the value of ${JSON.stringify(key.toString())} has ${value.length} bytes, over maxValueBytes (${maxValueBytes})`,
+    key.toString(),
+    (quoted) => `the value of ${quoted} has ${value.length} bytes, over maxValueBytes (${maxValueBytes})`,
   )
 }
 

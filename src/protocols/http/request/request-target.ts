@@ -53,7 +53,7 @@ export class Query {
       if (!known.some((parameter) => parameter.name === name && parameter.in === 'query')) {
         const names = known.filter((parameter) => parameter.in === 'query').map((parameter) => parameter.name)
         const hint = `this path has ${names.join(', ') || 'none'}`
-        throw new CacheError('QUERY_INVALID', `there is no parameter ${JSON.stringify(name)}: ${hint}`)
+        throw CacheError.quoting('QUERY_INVALID', name, (quoted) => `there is no parameter ${quoted}: ${hint}`)
       }
       if (this.#parameters.has(name))
         throw new CacheError('QUERY_INVALID', `the parameter ${JSON.stringify(name)} is given twice`)
