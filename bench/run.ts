@@ -4,15 +4,16 @@
  * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, members, large, cluster and patience.
- * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
- * A section of a page is written only by a run that has measured all of it.
+ * resp, http, memory, store, persistence, wait, placement, members, large, cluster, patience and
+ * unsharded. `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages
+ * to stderr. A section of a page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCluster, measurePatience } from './cluster/index.ts'
+import { measureUnsharded } from './cluster/unsharded.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
@@ -102,12 +103,17 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
   async patience(plan) {
     return hasNetwork() ? measurePatience(plan.quick) : null
   },
+
+  async unsharded(plan) {
+    return hasNetwork() ? measureUnsharded(plan.quick) : null
+  },
 }
 
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http', 'memory', 'store'] },
   'bench wait': { page: PARTS_PAGE, names: ['wait'] },
+  'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
   'bench placement': { page: PARTS_PAGE, names: ['placement'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },

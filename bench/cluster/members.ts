@@ -12,6 +12,8 @@ export interface MembersPlan {
   readonly flags?: Flags
   /** The core of a member. Default: all cores. */
   readonly core?: (host: number) => number
+  /** Environment variables of a member, as `NAME=value`. */
+  readonly env?: (host: number) => readonly string[]
 }
 
 /** The benchmark itself is pinned to one core, which the members must not inherit. */
@@ -22,12 +24,12 @@ export async function withMembers<T>(
   plan: MembersPlan,
   measure: (members: NetworkedMembers, network: Network) => Promise<T>,
 ): Promise<T> {
-  const { hosts, seeds = hosts, flags = {}, core } = plan
+  const { hosts, seeds = hosts, flags = {}, core, env = () => [] } = plan
   const network = new Network(hosts)
   const members = new NetworkedMembers(network, {
     seeds,
     flags: { 'max-memory-bytes': '2GiB', ...flags },
-    wrap: (host) => ['taskset', '--cpu-list', core === undefined ? ALL_CORES : String(core(host))],
+    wrap: (host) => ['env', ...env(host), 'taskset', '--cpu-list', String(core?.(host) ?? ALL_CORES)],
   })
   try {
     await members.startAll()
