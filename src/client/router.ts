@@ -54,6 +54,8 @@ const COPIES_AGE_MS = 30_000
 /** Minimum interval between two reads of the slot map while it may be wrong. */
 const MAP_PAUSE_MS = 500
 const REDIRECTS = new Set(['MOVED', 'ASK'])
+/** The id of a lane that belongs to no member. */
+const SPARE = 'spare'
 const OWNERS = ['CLUSTER', 'OWNERS']
 const COPIES = ['CLUSTER', 'COPIES']
 
@@ -149,6 +151,7 @@ export class Router implements ConnectionOwner {
   silent(connection: Connection, silentMs: number): void {
     this.#doubtMap()
     this.#readMap()
+    if (this.#map !== null && this.#answering() === undefined) this.#openSpareLane()
     // A running member would have replied by now, at least with TRYAGAIN.
     if (silentMs >= this.#settings.requestTimeoutMs) this.#laneWith(connection)?.retire()
   }
@@ -276,13 +279,27 @@ export class Router implements ConnectionOwner {
     this.#mapDueMs = Math.min(this.#mapDueMs, this.#mapReadMs + MAP_PAUSE_MS)
   }
 
+  /** A connection that may be asked for the slot map. */
+  #answering(): Connection | undefined {
+    const lanes = [this.#shared, ...this.#lanes.values()]
+    return lanes.find(({ connection }) => connection?.silent === false)?.connection ?? undefined
+  }
+
+  /**
+   * Behind a Service, all connections can lead to one member. If it is silent, only a new one can
+   * learn of its death. The lane ends with the next slot map.
+   */
+  #openSpareLane(): void {
+    const lane = this.#lanes.get(SPARE) ?? new Lane(null, this.#settings, this.#backoff, () => this.#connect(null))
+    this.#lanes.set(SPARE, lane)
+    if (lane.retire()) void lane.connect()
+  }
+
   #readMap(): void {
     const now = this.#settings.clock.now()
     if (now < this.#mapDueMs) return
-    const connection = [this.#shared, ...this.#lanes.values()]
-      .map((lane) => lane.connection)
-      .find((one) => one !== null && !one.silent)
-    if (!connection) return
+    const connection = this.#answering()
+    if (connection === undefined) return
     this.#mapReadMs = now
     const usesCopies = this.#replicas.limitMs > 0
     const commands = usesCopies ? [OWNERS, COPIES] : [OWNERS]
@@ -311,11 +328,13 @@ export class Router implements ConnectionOwner {
       if ((member === undefined || !lane.usable || (quiet && detour)) && lane.retire()) this.#lanes.delete(id)
     }
     for (const connection of this.#connections) {
-      if (connection.silent && map?.members.get(connection.runId)?.online === false) {
+      // A member that was replaced is not listed.
+      const isDead = map !== null && connection.greeted && map.members.get(connection.runId)?.online !== true
+      if (isDead && connection.silent) {
         connection.destroy(
           new ConnectionLostError(connection.address.text, 'belongs to a member that the others have declared dead'),
         )
-      }
+      } else if (map?.members.get(connection.runId)?.online === false) this.#laneWith(connection)?.retire()
     }
   }
 }

@@ -150,6 +150,35 @@ test('a connection to an unresponsive member is closed when the others have decl
     assert.equal(await passing(clock, waiting), [null, null])
   }))
 
+test('a client whose connections all lead to a dead member learns of its death through a new one', async () => {
+  const cluster = await ScriptedCluster.start(['a', 'b', 'c'], KEYS)
+  const clock = new FakeClock()
+  // The first connection goes to c, and the next one to a.
+  const client = new JackdawClient({
+    addresses: cluster.addresses,
+    clock,
+    random: () => 0.99,
+    requestTimeoutMs: 1_000_000,
+  })
+  try {
+    await client.ping()
+    clock.advance(1000)
+    await until(async () => (await client.get('c:1')) === null && client.counters().connections === 2, 'the lane of c')
+    const { plain, cluster: port } = cluster.members.get('c') as ScriptedMember
+    for (const { socket } of [...plain.peers, ...port.peers]) socket.pause()
+    plain.info = null
+    port.info = null
+    cluster.dead.add('c')
+    cluster.takeOver('c', 'b')
+    const startedMs = clock.now()
+    assert.is(await passing(clock, client.get('c:1')), null)
+    assert.ok(clock.now() - startedMs < 500_000, 'the request has not waited for its time limit')
+  } finally {
+    client.destroy()
+    await cluster.close()
+  }
+})
+
 test('writes that wait for replicas do not delay reads', () =>
   scene(
     async ({ client, cluster }) => {
