@@ -69,6 +69,7 @@ export class RequestRouter {
   readonly #replicaReads: ReplicaReads
   readonly #windows: SendWindows
   readonly #counters: Counters
+  readonly #wakeSoon: () => void
   readonly #wakeLater: () => void
   #queuedBytes = 0
   /** Requests whose keys are being fetched from other copies. */
@@ -90,6 +91,7 @@ export class RequestRouter {
     this.#largeWrites = largeWrites
     this.#counters = counters
     this.#windows = new SendWindows(context.clock)
+    this.#wakeSoon = coalesced(context.clock, 'soon', () => this.retryQueued())
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.Operation, CallKind.Transaction]) {
       context.calls.handle(kind, (_from, body, respond) => {
@@ -283,6 +285,8 @@ export class RequestRouter {
 
   #refused(pending: Pending, term: Term | null): void {
     if (term !== null) this.#context.ownership.adoptTerms(new Map([[term, SlotSet.of([pending.request.slot])]]))
+    // The route may have changed while the request was on its way, and then no event follows.
+    if (term !== null && !pending.waited) this.#wakeSoon()
     this.#enqueue(pending)
   }
 
