@@ -13,7 +13,7 @@ const HOSTS = 3
 const CLIENTS = 8
 const STOPS = 6
 const QUICK_STOPS = 2
-const PAUSE_GOAL_MS = 100
+const PAUSE_GOAL_MS = 50
 const RETURN_MS = 60_000
 const WARM_WRITES = 200
 

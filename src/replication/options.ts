@@ -3,6 +3,7 @@
  * lowered. They are the same on all members, but members with other values can work together,
  * except where noted. Times are in ms, sizes in bytes.
  */
+import { SLOT_COUNT } from '../model/slot.ts'
 
 // Periods
 
@@ -194,6 +195,11 @@ export const ACCEPT_WITHIN_MS = 1000
 export const ENTRY_CHECK_MS = 2
 /** Wait for a confirmation before the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
+/**
+ * Number of slots that move to one member in a tick: 256, and 16 in simulations with few slots.
+ * Their requests wait for the CPU time that all of them need. Lower: a transfer takes longer.
+ */
+export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
 /**
  * How long a copy must have been in sync before its slot moves back to the preferred owner. Lower:
  * slots move to members that may not stay.

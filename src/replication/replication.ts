@@ -578,14 +578,19 @@ export class Replication {
     const lastMs = this.#tickedMs
     // Timers may fire a little early.
     this.#tickedMs = nowMs + TICK_MS / 5
-    const isDue = (periodMs: number): boolean => Math.floor(this.#tickedMs / periodMs) > Math.floor(lastMs / periodMs)
+    const isDue = (periodMs: number, phaseMs: number = 0): boolean =>
+      Math.floor((this.#tickedMs - phaseMs) / periodMs) > Math.floor((lastMs - phaseMs) / periodMs)
     this.#fence.tick(nowMs)
     this.#lease.tick()
     this.#expiryTombstones.flush()
     this.#noteSilence(nowMs)
     if (this.#isChanging(nowMs)) this.#changedMs = nowMs
-    const reviewsSlots = nowMs - this.#changedMs < CHANGE_REVIEW_MS || isDue(QUIET_REVIEW_MS)
-    if (isDue(REVIEW_MS)) this.#review(nowMs, reviewsSlots)
+    const hasChanged = nowMs - this.#changedMs < CHANGE_REVIEW_MS
+    // Each part reads all slots, so they get different turns.
+    const reviewsSlots = hasChanged || isDue(QUIET_REVIEW_MS)
+    if (isDue(REVIEW_MS)) this.#reviewReplicas(nowMs, reviewsSlots)
+    if (isDue(REVIEW_MS, QUIET_TICK_MS)) this.#reviewCopies(nowMs, hasChanged || isDue(QUIET_REVIEW_MS, QUIET_TICK_MS))
+    if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) this.#reviewWatermarks(nowMs)
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
     this.#tagRules.tick(nowMs)
@@ -596,7 +601,8 @@ export class Replication {
     for (const sender of this.#replicas.all())
       if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     this.#transfer.checkPending(nowMs)
-    if (this.#leaving || (reviewsSlots && isDue(OFFER_SCAN_MS))) this.#transfer.offer(nowMs)
+    if ((this.#leaving && !this.#transfer.isPending) || (reviewsSlots && isDue(OFFER_SCAN_MS)))
+      this.#transfer.offer(nowMs)
     const isObserved = this.#changes.observes || this.#changes.isObserved
     if (nowMs - this.#changedMs < FAST_TICKS_MS || isObserved || partition === 'refuse') return TICK_MS
     const delayMs = untilNext(clock, QUIET_TICK_MS)
@@ -613,17 +619,23 @@ export class Replication {
     )
   }
 
-  #review(nowMs: number, reviewsSlots: boolean): void {
+  #reviewReplicas(nowMs: number, reviewsSlots: boolean): void {
     if (this.#context.members.unreachable().length > 0) this.#expectMerge()
     if (reviewsSlots) this.#replicas.review(nowMs)
     this.#expiryTombstones.review(nowMs)
+    if (reviewsSlots) this.#replaceMinorityTerms(nowMs)
+  }
+
+  #reviewCopies(nowMs: number, reviewsSlots: boolean): void {
     this.#localReplicas.markSilentOutOfSync(nowMs)
     if (reviewsSlots || this.#copyMerge.needsReview) this.#copyMerge.review()
+  }
+
+  #reviewWatermarks(nowMs: number): void {
     this.#watermarks.review(this.#isMerging)
     this.#evictedKeys.review()
     if (!this.#fence.isFenced)
       this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
-    if (reviewsSlots) this.#replaceMinorityTerms(nowMs)
   }
 
   #noteChange(): void {

@@ -2,11 +2,11 @@
  * Ownership transfer: moves slots from a live primary to another member. No write is lost, and
  * requests wait for one round trip.
  *
- * 1. The primary offers a batch of slots. The target responds with a new number and the slots that
+ * 1. The primary offers slots. The target responds with a new number and the slots that
  * it has in sync, with nothing to merge.
  *
- * 2. The primary stops executing requests for these slots, and writes a transfer record with a new
- * term into the streams of all replicas, after the last write.
+ * 2. The primary stops executing requests for a batch of these slots, and writes a transfer record
+ * with a new term into the streams of all replicas, after the last write.
  *
  * 3. The target becomes primary when it reads the record, but only within `ACCEPT_WITHIN_MS` of its
  * response.
@@ -14,6 +14,9 @@
  * 4. If the target does not confirm within `TAKE_BACK_MS`, the old primary asks. It takes the slots
  * back under a new term only after the target has responded that it will not accept them. So a slot
  * never has two primaries.
+ *
+ * 5. At the next tick after the confirmation, the remaining slots are offered again. Their batches
+ * get the same term, so that routing tables stay small.
  */
 
 import assert from 'node:assert/strict'
@@ -33,8 +36,8 @@ import {
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
   MAX_REMEMBERED_OFFERS,
-  MAX_TAKEN_SLOTS,
   TAKE_BACK_MS,
+  TRANSFER_BATCH_SLOTS,
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -44,6 +47,8 @@ interface PendingTransfer {
   readonly target: PeerIdentity
   readonly term: Term
   readonly slots: SlotSet
+  /** The accepted slots that did not fit into this batch. */
+  readonly rest: SlotSet
   readonly sentMs: number
   asking: boolean
 }
@@ -94,7 +99,7 @@ export class OwnershipTransfer {
     const { leaving, table } = this.#context
     if (table.primaries === 0) return
     const offers = leaving() ? this.#replicas.transferTargets(nowMs) : this.#returns(nowMs)
-    for (const [target, slots] of offers) if (slots.size > 0 && !this.#offered.has(target)) this.#offer(target, slots)
+    for (const [target, slots] of offers) this.#offer(target, slots, null)
   }
 
   /** Slots that should and can move to another member, by member. */
@@ -187,9 +192,13 @@ export class OwnershipTransfer {
    * ignore a lower term.
    */
   #stampAbove(slots: SlotSet): Stamp {
+    return this.#context.hybrid.nextAbove(this.#highest(slots))
+  }
+
+  #highest(slots: SlotSet): Stamp {
     let highest: Stamp = ZERO_STAMP
     for (const term of this.#context.table.byTerm(slots).keys()) if (compareStamps(term, highest) > 0) highest = term
-    return this.#context.hybrid.nextAbove(highest)
+    return highest
   }
 
   /** The member that should have the slot, if it stays and has been in sync for long enough. */
@@ -200,7 +209,10 @@ export class OwnershipTransfer {
     return nowMs - sender.sinceMs.get(slot) >= IN_SYNC_BEFORE_RETURN_MS ? preferred : undefined
   }
 
-  #offer(target: string, slots: SlotSet): void {
+  /** `earlier`: the term of the previous batch. */
+  #offer(target: string, slots: SlotSet, earlier: Term | null): void {
+    const continues = this.#pendingTransfers.some((one) => one.target.name === target && one.rest.size > 0)
+    if (slots.size === 0 || continues || this.#offered.has(target)) return
     const generation = this.#context.view().generationOf(target)
     if (generation === undefined) return
     const peer = { name: target, generation }
@@ -216,43 +228,53 @@ export class OwnershipTransfer {
       if (failure !== null || body === null) return
       const reader = new ByteReader(body)
       const number = reader.u32()
-      this.#transfer(peer, number, SlotSet.decode(reader))
+      this.#transfer(peer, number, SlotSet.decode(reader), earlier)
     })
   }
 
-  #transfer(target: PeerIdentity, number: number, accepted: SlotSet): void {
+  #transfer(target: PeerIdentity, number: number, accepted: SlotSet, earlier: Term | null): void {
     const { clock, table, logger, view } = this.#context
     const nowMs = clock.now()
     if (!view().isPresent(target.name, target.generation) || !view().isAvailable(target.name)) return
     const sender = this.#replicas.sender(target)
-    const movable = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
-    for (const slot of movable) if (sender?.inSync(slot, nowMs) !== true) movable.delete(slot)
-    const slots = movable.first(MAX_TAKEN_SLOTS)
-    const [first] = slots
-    if (first === undefined) return
+    const rest = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
+    const slots = new SlotSet()
     // The new term keeps the kind of the old one: a minority term must not become a quorum term.
     // Slots with another kind are sent in a batch of their own.
-    const hasQuorum = table.term(first)?.hasQuorum === true
-    for (const slot of slots) if (table.term(slot)?.hasQuorum !== hasQuorum) slots.delete(slot)
-    const term: Term = { ...this.#stampAbove(slots), ...target, hasQuorum, from: this.#context.self() }
+    let hasQuorum: boolean | undefined
+    for (const slot of rest) {
+      if (slots.size === TRANSFER_BATCH_SLOTS) break
+      if (sender?.inSync(slot, nowMs) !== true) continue
+      hasQuorum ??= table.knownTerm(slot).hasQuorum
+      if (table.knownTerm(slot).hasQuorum === hasQuorum) slots.add(slot)
+    }
+    if (hasQuorum === undefined) return
+    rest.removeAll(slots)
+    const fits =
+      earlier?.hasQuorum === hasQuorum &&
+      sameProcess(earlier, target) &&
+      compareStamps(earlier, this.#highest(slots)) > 0
+    const term: Term = fits
+      ? earlier
+      : { ...this.#stampAbove(rest.copy().addAll(slots)), ...target, hasQuorum, from: this.#context.self() }
     table.batch(() => {
       for (const slot of slots) table.beginMigration(slot, term)
     })
     this.#replicas.writeTransfer(number, term, slots)
-    this.#pendingTransfers.push({ number, target, term, slots, sentMs: nowMs, asking: false })
-    logger.info({ target: target.name, slots: slots.size }, 'transferring slots')
+    this.#pendingTransfers.push({ number, target, term, slots, rest, sentMs: nowMs, asking: false })
+    if (!fits) logger.info({ target: target.name, slots: slots.size + rest.size }, 'transferring slots')
   }
 
-  /** Checks transfers that were not confirmed yet. */
+  /** Checks transfers that were not confirmed yet, and continues those that are. */
   checkPending(nowMs: number): void {
-    this.#pendingTransfers = this.#pendingTransfers.filter((transfer) => {
+    for (const transfer of [...this.#pendingTransfers]) {
       if (this.#unconfirmed(transfer).size === 0) {
         this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - transfer.sentMs)
-        return false
-      }
-      if (nowMs - transfer.sentMs >= TAKE_BACK_MS && !transfer.asking) this.#ask(transfer)
-      return true
-    })
+        this.#pendingTransfers = this.#pendingTransfers.filter((other) => other !== transfer)
+        // After a question, the target is slow or has refused. The next regular offer decides.
+        if (nowMs - transfer.sentMs < TAKE_BACK_MS) this.#offer(transfer.target.name, transfer.rest, transfer.term)
+      } else if (nowMs - transfer.sentMs >= TAKE_BACK_MS && !transfer.asking) this.#ask(transfer)
+    }
   }
 
   /** The slots that the target has not confirmed. */

@@ -375,10 +375,11 @@ export class Replicas {
     for (const slot of slots.copy().retainAll(table.primarySet())) {
       let { replicas } = this.#assignments.of(slot)
       if (former !== undefined && !replicas.includes(former)) replicas = [...replicas, former]
-      const added = replicas.filter((sender) => sender.state(slot) === ReplicaState.NotReplicated)
-      if (this.of(slot) === replicas && added.length === 0) continue
-      for (const sender of added) addToGroup(follow, sender, slot)
-      this.#bySlot[slot] = this.#keep(slot, replicas, unfollow)
+      for (let i = 0; i < replicas.length; i++) {
+        const sender = replicas[i] as ReplicationSender
+        if (sender.state(slot) === ReplicaState.NotReplicated) addToGroup(follow, sender, slot)
+      }
+      if (this.of(slot) !== replicas) this.#bySlot[slot] = this.#keep(slot, replicas, unfollow)
     }
     for (const [sender, left] of unfollow) {
       sender.setStates(left, ReplicaState.NotReplicated)
