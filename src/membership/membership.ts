@@ -61,4 +61,6 @@ export interface MembershipEvents {
   declaredDead(): void
   /** A newer process with the same name is alive, so this one must exit. */
   replaced(): void
+  /** Whether a stream to or from the member is open, so that a closed port is no evidence. */
+  hasStream(name: string): boolean
 }

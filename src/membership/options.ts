@@ -1,6 +1,6 @@
 /**
- * All tunable numbers of membership. With them, a crashed pod among 3 to 5 is detected in about
- * 2.5 s. Times are in ms.
+ * All tunable numbers of membership. With them, a killed process among 3 to 5 is detected in about
+ * 0.1 s, and a silent one in about 2.5 s. Times are in ms.
  */
 
 /**
@@ -14,6 +14,14 @@ export const PROBE_INTERVAL_MS = 500
  */
 export const MIN_PROBE_TIMEOUT_MS = 200
 export const MAX_PROBE_TIMEOUT_MS = 400
+/**
+ * How long a member whose port is closed has to respond on another path. Lower: failovers begin
+ * sooner, and a firewall that rejects only some paths causes them more often.
+ */
+export const CLOSED_PORT_WAIT_MS = 100
+/** A ping over TCP whose connection breaks is sent this often, with this time in between. */
+export const PING_ATTEMPTS = 3
+export const PING_RETRY_MS = 20
 /** Number of members that are asked to probe a member that did not respond. */
 export const INDIRECT_PROBES = 3
 /**

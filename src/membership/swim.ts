@@ -11,8 +11,9 @@
  *
  * Additions to the papers: a process is identified by `(name, generation)`, never by its address.
  * Pings and acks name the process. A newer process ends the earlier one without any detection.
- * Kubernetes can confirm that a pod is gone. A process that finds a newer one of its own name takes
- * a higher generation while it has not joined, and exits afterwards.
+ * Kubernetes can confirm that a pod is gone, and a closed port that a process has ended. A process
+ * that finds a newer one of its own name takes a higher generation while it has not joined, and
+ * exits afterwards.
  *
  * Everything runs in a turn of a timer, a packet or an exchange. Each turn first checks whether the
  * process was paused.
@@ -393,7 +394,7 @@ export class Swim {
           this.#prober.acked(message)
           break
         case 'nack':
-          this.#prober.nacked(message.sequence)
+          this.#prober.nacked(message)
           break
         case 'member':
           if (message.record.name === this.self().name) this.#refutation.onUpdate(message.record, this.joined)

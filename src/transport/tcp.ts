@@ -13,7 +13,7 @@ import { formatAddress, parseAddress } from '../lib/address.ts'
 import { ByteWriter } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Done } from '../model/errors.ts'
-import type { Address, ExchangeTransport } from './transport.ts'
+import { type Address, type ExchangeTransport, RefusedError } from './transport.ts'
 import { UntrustedConnections } from './untrusted-connections.ts'
 
 export interface TcpOptions {
@@ -94,7 +94,9 @@ export class TcpExchanges implements ExchangeTransport {
     const timer = this.#options.clock.after(timeoutMs, () =>
       finish(new Error(`no response within ${timeoutMs} ms`), null),
     )
-    socket.on('error', (error) => finish(error, null))
+    socket.on('error', (error: NodeJS.ErrnoException) =>
+      finish(error.code === 'ECONNREFUSED' ? new RefusedError(error.message) : error, null),
+    )
     socket.on('close', () => finish(new Error('the connection ended without a response'), null))
     readMessage(socket, finish)
     writeMessage(socket, message)

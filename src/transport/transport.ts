@@ -31,10 +31,13 @@ export interface PacketTransport {
   onPacket(receive: (packet: Buffer, from: Address) => void): void
 }
 
+/** The host is reachable, and nothing listens at the port. A firewall can say the same. */
+export class RefusedError extends Error {}
+
 export interface ExchangeTransport {
   /**
    * Sends one message and waits for the response. `done` is called exactly once, with the response
-   * or an error, at the latest after `timeoutMs`.
+   * or an error, at the latest after `timeoutMs`. A closed port is a `RefusedError`.
    */
   exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void
   /**

@@ -73,6 +73,7 @@ export class SwimCluster {
           tell(
             `${member.name}/${member.generation} ${previous === undefined ? 'unknown' : previous.state} -> ${member.state}`,
           ),
+        hasStream: () => false,
         declaredDead: () => tell('declared dead'),
         replaced: () => tell('replaced'),
       },

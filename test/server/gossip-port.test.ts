@@ -53,6 +53,7 @@ async function observe(
     { name, generation: 1, address, meta },
     {
       memberChanged: (member) => void told.push(`${member.name} ${member.state}`),
+      hasStream: () => false,
       declaredDead: () => void told.push('declared dead'),
       replaced: () => void told.push('superseded'),
     },

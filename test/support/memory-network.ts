@@ -1,22 +1,24 @@
 /**
  * A network in memory with virtual time and a seed. Packets may be lost, duplicated and reordered.
  * Streams keep their order, stall during a network cut, and break if it lasts (as by keepalive) or
- * if a host dies. A cut is between two hosts and may be in one direction.
+ * if a host dies. A cut is between two hosts and may be in one direction. A firewall may drop what
+ * is cut, or reject it.
  *
  * A host is the part of an address before its last colon.
  */
 
 import type { Random } from '../../src/lib/random.ts'
 import type { Done } from '../../src/model/errors.ts'
-import type {
-  AcceptStream,
-  Address,
-  Channel,
-  ExchangeTransport,
-  MessageStream,
-  MessageStreamHandlers,
-  PacketTransport,
-  StreamTransport,
+import {
+  type AcceptStream,
+  type Address,
+  type Channel,
+  type ExchangeTransport,
+  type MessageStream,
+  type MessageStreamHandlers,
+  type PacketTransport,
+  RefusedError,
+  type StreamTransport,
 } from '../../src/transport/transport.ts'
 import type { FakeClock, HostClock } from './fake-clock.ts'
 
@@ -43,6 +45,12 @@ export class MemoryNetwork {
   readonly #cuts = new Map<string, number>()
   /** The same for streams only, `dialler>acceptor`. Gossip is delivered. */
   readonly #blocked = new Map<string, number>()
+  /** Hosts that run without their process. */
+  readonly #closed = new Set<string>()
+  /** Pairs `from>to` whose new connections are refused. Packets and open streams pass. */
+  readonly #refused = new Set<string>()
+  /** Cuts reset streams and refuse connections at once. */
+  rejects = false
   readonly #streams = new Set<Wire>()
   /**
    * Called for every packet, message of an exchange, and message of a stream, before it is
@@ -60,6 +68,7 @@ export class MemoryNetwork {
   host(name: string, clock: HostClock): MemoryHost {
     const host = new MemoryHost(this, name, clock)
     this.#hosts.set(name, host)
+    this.#closed.delete(name)
     return host
   }
 
@@ -67,6 +76,7 @@ export class MemoryNetwork {
     const pair = `${from}>${to}`
     if (this.#cuts.has(pair)) return
     this.#cuts.set(pair, this.#clock.now())
+    if (this.rejects) this.reset(from, to)
     this.#clock.after(STREAM_BREAKS_AFTER_MS, () => this.#breakStalled())
   }
 
@@ -77,6 +87,18 @@ export class MemoryNetwork {
   joinAll(): void {
     this.#cuts.clear()
     this.#blocked.clear()
+    this.#refused.clear()
+  }
+
+  /** Refuses new connections from one host to another, like a firewall. */
+  refuseConnections(from: string, to: string): void {
+    this.#refused.add(`${from}>${to}`)
+  }
+
+  /** @internal */
+  refuses(from: string, to: string): boolean {
+    if (!this.passes(from, to)) return this.rejects
+    return this.#refused.has(`${from}>${to}`) || (this.#closed.has(to) && this.passes(to, from))
   }
 
   /** Blocks streams that one host opens to another, like a firewall. Gossip is delivered. */
@@ -96,13 +118,14 @@ export class MemoryNetwork {
 
   /**
    * The process of the host has ended. Its streams break at the other ends immediately (the kernel
-   * resets them) or, with `silent`, as after a power failure.
+   * resets them, and refuses new ones) or, with `silent`, as after a power failure.
    */
   kill(name: string, silent: boolean = false): void {
     const host = this.#hosts.get(name)
     if (host === undefined) return
     host.clock.kill()
     this.#hosts.delete(name)
+    if (!silent) this.#closed.add(name)
     for (const wire of [...this.#streams]) {
       if (wire.touches(host))
         this.#clock.after(silent ? STREAM_BREAKS_AFTER_MS : this.delay(), () => wire.break('reset'))
@@ -142,6 +165,10 @@ export class MemoryNetwork {
   dial(from: MemoryHost, to: Address, channel: Channel, handlers: MessageStreamHandlers): MessageStream {
     const wire = new Wire(this, this.#clock, from, channel, handlers)
     this.#streams.add(wire)
+    if (this.refuses(from.name, hostOf(to))) {
+      this.#clock.after(this.delay() + this.delay(), () => wire.break('refused'))
+      return wire.near
+    }
     this.deliver(from.name, hostOf(to), (host) => {
       if (wire.ended || this.blocks(from.name, host.name)) return
       const accept = host.acceptors.get(to)
@@ -222,10 +249,14 @@ export class MemoryHost {
           done(...result)
         }
         const timer = this.clock.after(timeoutMs, () => finish(new Error('timeout'), null))
+        if (this.#network.refuses(this.name, hostOf(to))) {
+          this.clock.after(this.#network.delay() + this.#network.delay(), () => finish(new RefusedError(), null))
+          return
+        }
         this.#network.deliver(this.name, hostOf(to), (host) => {
           const handle = host.#exchangers.get(to)
           if (handle === undefined) {
-            this.#network.deliver(host.name, this.name, () => finish(new Error('refused'), null))
+            this.#network.deliver(host.name, this.name, () => finish(new RefusedError(), null))
             return
           }
           this.#network.tap?.('exchange', this.name, host.name, message)

@@ -72,6 +72,18 @@ export class MemberStates {
     this.#gossiper.promptly()
   }
 
+  /** Two members have found the port of the member closed. It can still refute its death. */
+  portClosed(target: MemberRecord): void {
+    const { list, logger, own } = this.#context
+    const known = list.get(target.name)
+    if (known === undefined || compareGenerations(known, target) !== 0 || !isLive(known)) return
+    logger.info({ member: known.name, generation: known.generation }, 'member declared dead: its port is closed')
+    const dead: MemberRecord = { ...known, state: 'dead', suspectedBy: own.record.name }
+    this.#adopt(dead, known)
+    this.#gossiper.send(dead.address, { type: 'member', record: dead })
+    this.#gossiper.promptly()
+  }
+
   /** Declares suspects dead whose deadline has passed, and returns them. */
   declareDead(): MemberRecord[] {
     const { clock, list, logger, own } = this.#context

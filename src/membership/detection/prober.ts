@@ -6,6 +6,10 @@
  * members, and with a ping over TCP in case only UDP is blocked. The probe fails if its interval
  * ends without any ack. A relay that gets no response sends a nack. If nacks are missing too, the
  * problem is probably on this side, and the awareness score rises.
+ *
+ * An urgent probe, after a stream has broken, also has the relays connect over TCP. If the port is
+ * closed for this member and for a relay, no stream is open, and no ack arrives on any path within
+ * `CLOSED_PORT_WAIT_MS`, the process has ended. It is declared dead without a suspicion.
  */
 import type { Timer } from '../../lib/clock.ts'
 import type { Address } from '../../transport/transport.ts'
@@ -13,6 +17,7 @@ import type { Context } from '../context.ts'
 import type { Exchanger } from '../gossip/exchanger.ts'
 import type { Gossiper } from '../gossip/gossiper.ts'
 import {
+  CLOSED_PORT_WAIT_MS,
   INDIRECT_PROBES,
   MAX_PROBE_TIMEOUT_MS,
   MAX_RELAYED_PINGS,
@@ -23,7 +28,7 @@ import {
 } from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
-import type { Ack, GossipMessage, PingRequest } from '../wire/codec.ts'
+import type { Ack, GossipMessage, Nack, PingRequest } from '../wire/codec.ts'
 import type { MemberStates } from './member-states.ts'
 
 export interface ProberParts {
@@ -36,8 +41,11 @@ export interface ProberParts {
 interface Probe {
   readonly target: MemberRecord
   readonly sentMs: number
+  readonly isUrgent: boolean
   relays: number
   nacks: number
+  /** Who has found the port closed. */
+  readonly closedFor: Set<'self' | 'relay'>
   readonly timers: Timer[]
 }
 
@@ -73,14 +81,23 @@ export class Prober {
   }
 
   /**
-   * Starts a probe of `target`, unless one is running. `urgent`: tries all ways at once, because
+   * Starts a probe of `target`, unless such a one is running. `urgent`: tries all ways at once, because
    * there is evidence that the member is gone.
    */
   probe(target: MemberRecord, urgent: boolean): void {
-    for (const running of this.#probes.values()) if (running.target.name === target.name) return
+    for (const running of this.#probes.values())
+      if (running.target.name === target.name && (running.isUrgent || !urgent)) return
     const { awareness, clock, later } = this.#context
     const sequence = this.#nextSequence()
-    const probe: Probe = { target, sentMs: clock.now(), relays: 0, nacks: 0, timers: [] }
+    const probe: Probe = {
+      target,
+      sentMs: clock.now(),
+      isUrgent: urgent,
+      relays: 0,
+      nacks: 0,
+      closedFor: new Set(),
+      timers: [],
+    }
     this.#probes.set(sequence, probe)
     this.probesTotal++
     const intervalMs = awareness.scale(PROBE_INTERVAL_MS)
@@ -108,9 +125,10 @@ export class Prober {
     this.#parts.gossiper.send(relayed.requester, { type: 'ack', sequence: relayed.request.sequence, from })
   }
 
-  nacked(sequence: number): void {
+  nacked({ sequence, isPortClosed }: Nack): void {
     const probe = this.#probes.get(sequence)
     if (probe !== undefined && probe.nacks < probe.relays) probe.nacks++
+    if (isPortClosed) this.#portClosed(sequence, 'relay')
   }
 
   /** Sends a ping on behalf of another member. */
@@ -120,10 +138,20 @@ export class Prober {
     const sequence = this.#nextSequence()
     const relayed: Relayed = { requester, request, timers: [] }
     this.#relayed.set(sequence, relayed)
-    const sendNack = (): void => this.#parts.gossiper.send(requester, { type: 'nack', sequence: request.sequence })
-    relayed.timers.push(later(request.nackAfterMs, sendNack))
+    const sendNack = (isPortClosed: boolean): void =>
+      this.#parts.gossiper.send(requester, { type: 'nack', sequence: request.sequence, isPortClosed })
+    const nackTimer = later(request.nackAfterMs, () => sendNack(false))
+    relayed.timers.push(nackTimer)
     relayed.timers.push(later(2 * PROBE_INTERVAL_MS, () => this.#endRelayed(sequence)))
     this.#ping(request.address, sequence, request.target)
+    if (!request.triesPort) return
+    this.#parts.exchanger.ping(request.target, request.address, request.nackAfterMs, (result) => {
+      if (result !== 'closed') this.acked({ ...result, sequence })
+      else if (this.#relayed.has(sequence)) {
+        nackTimer.cancel()
+        sendNack(!this.#context.events.hasStream(request.target.name))
+      }
+    })
   }
 
   /** Ends all probes without a result. Used after a pause and before the member leaves. */
@@ -150,13 +178,29 @@ export class Prober {
     const relays = list.sampleLive(INDIRECT_PROBES, target.name)
     const nackAfterMs = Math.min(Math.floor(remainingMs * NACK_SHARE), MAX_NACK_AFTER_MS)
     probe.relays = relays.length
-    for (const relay of relays)
-      gossiper.send(relay.address, { type: 'ping-request', sequence, target, address: target.address, nackAfterMs })
+    const request = { sequence, target, address: target.address, nackAfterMs, triesPort: probe.isUrgent }
+    for (const relay of relays) gossiper.send(relay.address, { type: 'ping-request', ...request })
     const sentMs = clock.now()
-    exchanger.ping(target, remainingMs, (ack) => {
-      this.#noteClock(ack, sentMs)
-      this.#succeed(sequence)
+    exchanger.ping(target, target.address, remainingMs, (result) => {
+      if (result === 'closed') this.#portClosed(sequence, 'self')
+      else {
+        this.#noteClock(result, sentMs)
+        this.#succeed(sequence)
+      }
     })
+  }
+
+  #portClosed(sequence: number, finder: 'self' | 'relay'): void {
+    const probe = this.#probes.get(sequence)
+    if (probe === undefined || probe.closedFor.has(finder) || probe.closedFor.add(finder).size < 2) return
+    const { clock, events, later } = this.#context
+    const conclude = (): void => {
+      if (events.hasStream(probe.target.name)) return
+      this.#end(sequence)
+      this.failuresTotal++
+      this.#parts.states.portClosed(probe.target)
+    }
+    probe.timers.push(later(Math.max(0, probe.sentMs + CLOSED_PORT_WAIT_MS - clock.now()), conclude))
   }
 
   #noteClock({ from, clock }: Ack, sentMs: number): void {

@@ -5,9 +5,9 @@
  * two members with different records would not agree otherwise. Exchanges of an unknown type, which
  * later versions may add, get no response.
  */
-import type { Address } from '../../transport/transport.ts'
+import { type Address, RefusedError } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
-import { EXCHANGE_TIMEOUT_MS } from '../options.ts'
+import { EXCHANGE_TIMEOUT_MS, PING_ATTEMPTS, PING_RETRY_MS } from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
 import type { Ack, ExchangeMessage, PushPull } from '../wire/codec.ts'
@@ -59,13 +59,24 @@ export class Exchanger {
     })
   }
 
-  /** Calls `onAck` if this process of the target responds in time. */
-  ping(target: MemberRecord, timeoutMs: number, onAck: (ack: Ack) => void): void {
-    const ping: ExchangeMessage = { type: 'ping', sequence: 0, target, source: this.#context.own.record }
-    this.#exchange(target.address, ping, timeoutMs, (response) => {
-      if (response?.type === 'ack' && isSameMember(response.from, target)) onAck(response)
-      else if (response?.type === 'push-pull') this.#merge(response)
-    })
+  /**
+   * Calls `done` with the ack if this process of the target responds in time, or with `closed` if
+   * nothing listens at its address. Otherwise `done` is not called.
+   */
+  ping(target: MemberIdentity, to: Address, timeoutMs: number, done: (result: Ack | 'closed') => void): void {
+    const { clock, later, own } = this.#context
+    const untilMs = clock.now() + timeoutMs
+    const attempt = (left: number): void => {
+      const ping: ExchangeMessage = { type: 'ping', sequence: 0, target, source: own.record }
+      this.#exchange(to, ping, untilMs - clock.now(), (response, error) => {
+        if (error instanceof RefusedError) done('closed')
+        else if (response?.type === 'ack' && isSameMember(response.from, target)) done(response)
+        else if (response?.type === 'push-pull') this.#merge(response)
+        // The kernel closes the sockets of a process one by one, and may have accepted this one.
+        else if (left > 1 && clock.now() + 2 * PING_RETRY_MS < untilMs) later(PING_RETRY_MS, () => attempt(left - 1))
+      })
+    }
+    attempt(PING_ATTEMPTS)
   }
 
   #responseTo(target: MemberIdentity, sequence: number): ExchangeMessage {
@@ -82,13 +93,13 @@ export class Exchanger {
     to: Address,
     message: ExchangeMessage,
     timeoutMs: number,
-    done: (response: ExchangeMessage | null) => void,
+    done: (response: ExchangeMessage | null, error: Error | null) => void,
   ): void {
     const { codec, exchanges, turn } = this.#context
-    exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, response) => {
+    exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (error, response) => {
       turn(() => {
         const decoded = response === null ? null : this.#decode(response, to)
-        done(decoded === 'sharding' ? null : decoded)
+        done(decoded === 'sharding' ? null : decoded, error)
       })
     })
   }

@@ -16,7 +16,19 @@
 
 import { createHash } from 'node:crypto'
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
-import { checked, encode, type Layout, list, rest, struct, text, u16, u32, type ValueOf } from '../../lib/layout.ts'
+import {
+  bool,
+  checked,
+  encode,
+  type Layout,
+  list,
+  rest,
+  struct,
+  text,
+  u16,
+  u32,
+  type ValueOf,
+} from '../../lib/layout.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../model/peer-protocol.ts'
 import type { AckClock } from '../peer-clocks.ts'
 import type { MemberIdentity, MemberRecord } from '../record.ts'
@@ -33,8 +45,9 @@ export interface Ack {
 type Message<Type extends MessageType> = { readonly type: Type } & ValueOf<(typeof BODIES)[Type]>
 export type Ping = Message<'ping'>
 export type PingRequest = Message<'ping-request'>
+export type Nack = Message<'nack'>
 export type PushPull = Message<'push-pull'>
-export type GossipMessage = Ping | PingRequest | Ack | Message<'nack'> | Message<'member'>
+export type GossipMessage = Ping | PingRequest | Ack | Nack | Message<'member'>
 export type ExchangeMessage = PushPull | Ping | Ack
 
 export type DecodeFailure = 'malformed' | 'foreign' | 'sharding' | 'protocol'
@@ -96,10 +109,10 @@ const TYPE_BY_NUMBER = new Map<number, MessageType>(
 const BODIES = {
   /** Only the process `target` responds with an ack. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
-  /** A relay sends a nack if it has no response after `nackAfterMs`. */
-  'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16 }),
+  /** A relay sends a nack if it has no response after `nackAfterMs`, or finds the port closed. */
+  'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16, triesPort: bool }),
   ack,
-  nack: struct({ sequence: u32 }),
+  nack: struct({ sequence: u32, isPortClosed: bool }),
   member: struct({ record: recordIn(rest) }),
   'push-pull': struct({ source: identity, records: list(recordCount, recordIn(shortBlock)) }),
 } satisfies Record<MessageType, unknown>

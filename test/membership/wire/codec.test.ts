@@ -31,7 +31,7 @@ const identity = { name: 'a-0', generation: 123_456_789 }
 const other = { name: 'b-0', generation: 5 }
 const MESSAGES: readonly GossipMessage[] = [
   { type: 'ping', sequence: 2 ** 32 - 1, target: identity, source: other },
-  { type: 'ping-request', sequence: 1, target: identity, address: '[::1]:7946', nackAfterMs: 240 },
+  { type: 'ping-request', sequence: 1, target: identity, address: '[::1]:7946', nackAfterMs: 240, triesPort: true },
   { type: 'ack', sequence: 0, from: identity },
   {
     type: 'ack',
@@ -40,7 +40,7 @@ const MESSAGES: readonly GossipMessage[] = [
     clock: { clockMs: 1_767_225_600_001, wallMs: 2 ** 48 - 1, settled: true },
   },
   { type: 'ack', sequence: 9, from: identity, clock: { clockMs: 0, wallMs: 7, settled: false } },
-  { type: 'nack', sequence: 77 },
+  { type: 'nack', sequence: 77, isPortClosed: true },
   { type: 'member', record: record() },
   { type: 'member', record: record({ state: 'suspect', suspectedBy: 'b-0' }) },
   { type: 'member', record: record({ state: 'dead', confirmedGone: true }) },
@@ -208,7 +208,7 @@ test('any record is decoded as it was encoded, and fits into one packet', () => 
 
 test('unknown types of messages are skipped, and the others are read', () => {
   const unknown = Buffer.from([200, 0, 5, 1, 2, 3, 4, 5])
-  const nack: GossipMessage = { type: 'nack', sequence: 3 }
+  const nack: GossipMessage = { type: 'nack', sequence: 3, isPortClosed: false }
   const packet = codec.encodePacket([unknown, encodeMessage(nack), unknown])
   assert.equal(codec.decodePacket(packet), { ok: true, value: [nack] })
   const exchange = Buffer.concat([
@@ -318,7 +318,9 @@ test('a push/pull with the largest records is below 4 MiB', () => {
 })
 
 test('a packet has at most 255 messages', () => {
-  const nacks = Array.from({ length: MAX_MESSAGES }, () => encodeMessage({ type: 'nack', sequence: 1 }))
+  const nacks = Array.from({ length: MAX_MESSAGES }, () =>
+    encodeMessage({ type: 'nack', sequence: 1, isPortClosed: false }),
+  )
   const decoded = codec.decodePacket(codec.encodePacket(nacks))
   assert.ok(decoded.ok)
   assert.is(decoded.value.length, MAX_MESSAGES)

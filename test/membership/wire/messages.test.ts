@@ -286,7 +286,8 @@ for (const nacks of [true, false]) {
     relay.onMessages = (messages) => {
       for (const message of messages) {
         if (message.type === 'ping') relay.say(node, { type: 'ack', sequence: message.sequence, from: relay.record })
-        if (message.type === 'ping-request' && nacks) relay.say(node, { type: 'nack', sequence: message.sequence })
+        if (message.type === 'ping-request' && nacks)
+          relay.say(node, { type: 'nack', sequence: message.sequence, isPortClosed: false })
       }
     }
     let health = 0
@@ -311,6 +312,7 @@ test('a relay forwards the ack, or sends a nack after the timeout', () => {
     if (responds) target.ackPings(node)
     scripted.say(node, {
       type: 'ping-request',
+      triesPort: false,
       sequence: 99,
       target: target.record,
       address: target.record.address,
@@ -323,7 +325,7 @@ test('a relay forwards the ack, or sends a nack after the timeout', () => {
       scripted.heard('ack'),
       responds ? [{ type: 'ack', sequence: 99, from: { name: 't-0', generation: 500 } }] : [],
     )
-    assert.equal(scripted.heard('nack'), responds ? [] : [{ type: 'nack', sequence: 99 }])
+    assert.equal(scripted.heard('nack'), responds ? [] : [{ type: 'nack', sequence: 99, isPortClosed: false }])
   }
 })
 

@@ -52,6 +52,7 @@ export class Faults {
     this.#cluster = cluster
     this.#plan = plan
     this.#trace = trace
+    cluster.network.rejects = plan.rejects
   }
 
   /** Starts all members, with the delays and the partition of the plan. */

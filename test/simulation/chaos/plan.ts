@@ -57,6 +57,8 @@ export interface Plan {
   readonly maxMemoryBytes: number
   /** Shorter times for absent members and tombstones than the defaults. */
   readonly lifetimes: { readonly rejoinGraceMs?: number; readonly tombstoneMs?: number }
+  /** Cut links reject connections, as a firewall can. */
+  readonly rejects: boolean
   readonly loss: number
   readonly duplication: number
   readonly maxDelayMs: number
@@ -140,6 +142,8 @@ const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
 /** One of so many seeds has two zones. */
 const ZONE_SEEDS = 5
+/** In two of seven seeds, firewalls reject. */
+const REJECT_SEEDS: readonly number[] = [2, 5]
 /** One of so many seeds polls its replicas. In the others, idle streams stay quiet. */
 const POLL_SEEDS = 3
 /** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
@@ -244,6 +248,7 @@ export function planOf(seed: number): Plan {
     dividedMs,
     blockingPops: often(0.25),
     partition: often(0.25) ? 'refuse' : 'serve',
+    rejects: REJECT_SEEDS.includes(seed % 7),
     pollsReplicas: seed % POLL_SEEDS === 1,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     pairs: PAIR_SEEDS.includes(seed % (4 * RARE)),
@@ -268,7 +273,8 @@ export function describePlan(plan: Plan): string {
   const lines = plan.faults.map(
     (fault) => `  ${(fault.atMs / 1000).toFixed(3)} s ${fault.kind} for ${(fault.forMs / 1000).toFixed(3)} s`,
   )
-  const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms`
+  const cuts = plan.rejects ? ', cuts reject' : ''
+  const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms${cuts}`
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
   return [
     `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${plan.zones.length > 0 ? '2 zones, ' : ''}${plan.partition}, ${network}${offsets}, ${start}`,
