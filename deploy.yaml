@@ -41,7 +41,7 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: jackdaw/templates/role.yaml
-# Discovery reads the pods of the StatefulSet and their expected number. It writes nothing.
+# Discovery reads the pods of the StatefulSet and their expected number.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -201,6 +201,7 @@ spec:
       labels:
         app.kubernetes.io/name: jackdaw
         app.kubernetes.io/instance: jackdaw
+        jackdaw/in-service: "true"
       annotations:
         prometheus.io/path: /metrics
         prometheus.io/port: "9090"

@@ -212,6 +212,10 @@ service:
   textPort: 31337
   # -- Annotations of the Service.
   annotations: {}
+  # -- Members take a dead pod out of this Service and the one for gRPC. After the loss of a node,
+  # requests then fail for seconds instead of a minute. Needs three pods or more, and gives the pods
+  # the permission to patch each other: read docs/operating/security.md first.
+  removeDeadPods: false
   # -- `PreferClose` or `PreferSameZone` keeps clients in their zone, also for gRPC, as long as a
   # pod is ready there. They need Kubernetes 1.31 and 1.34. Empty: any pod.
   trafficDistribution: ""

@@ -60,6 +60,7 @@ export interface Options {
   readonly kubernetesNamespace: string | null
   readonly kubernetesSelector: string | null
   readonly kubernetesStatefulSet: string | null
+  readonly kubernetesServiceLabel: string | null
   readonly podUid: string | null
   readonly zone: string | null
   readonly replicas: number
@@ -322,6 +323,16 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: null,
     fallbackText: 'none',
     doc: 'Name of the StatefulSet to which the pods belong.',
+  },
+  kubernetesServiceLabel: {
+    type: {
+      kind: 'text',
+      pattern: /^(?:[a-z0-9.-]{1,253}\/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
+      rule: 'the name of a label, such as jackdaw/in-service',
+    },
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'A label with the value `true` that the client Services select. Members remove it from the pod of a dead member, and set it again when the member returns. Needs the permission to patch the pods.',
   },
   podUid: {
     type: { kind: 'text', pattern: /^[A-Za-z0-9-]{1,64}$/, rule: 'a UID of 1 to 64 letters, digits and hyphens' },

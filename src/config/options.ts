@@ -212,6 +212,11 @@ function refuseDiscovery(options: Options, machine: Machine): void {
   if (discovery !== 'dns' && dnsName !== null) {
     throw new ConfigError(`discovery is "${discovery}", but dnsName is given: it is for discovery "dns"`)
   }
+  if (discovery !== 'kubernetes' && options.kubernetesServiceLabel !== null) {
+    throw new ConfigError(
+      `discovery is "${discovery}", but kubernetesServiceLabel is given: it is for discovery "kubernetes"`,
+    )
+  }
   if (discovery === 'kubernetes') {
     for (const name of ['kubernetesNamespace', 'kubernetesSelector', 'kubernetesStatefulSet'] as const) {
       if (options[name] === null) throw new ConfigError(`discovery is "kubernetes", but ${name} is not given`)

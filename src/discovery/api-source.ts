@@ -1,9 +1,10 @@
 /**
- * The interface of the Kubernetes API for discovery: one page of a list, and a watch. The
- * permission to `list` and `watch` pods and StatefulSets of one namespace is sufficient.
+ * The interface of the Kubernetes API for discovery: one page of a list, a watch, and a patch. The
+ * permission to `list` and `watch` pods and StatefulSets of one namespace is sufficient. Only the
+ * Service label needs to `patch` pods.
  *
- * kubernetes.ts implements it. list-watch.ts uses it and has all timeouts. Callbacks come in a
- * later turn of the event loop, and never after `abort`.
+ * kubernetes.ts implements it. The callers have all timeouts. Callbacks come in a later turn of the
+ * event loop, and never after `abort`.
  */
 
 /** One collection of the API with a selector. */
@@ -63,4 +64,6 @@ export interface ApiSource {
   ): ApiCall
   /** Requests the changes after `resourceVersion`, with bookmarks, for `timeoutSeconds`. */
   watch(collection: ApiCollection, resourceVersion: string, timeoutSeconds: number, handlers: WatchHandlers): ApiCall
+  /** Applies a JSON merge patch (RFC 7386) to the object at `path`. Calls `done` once. */
+  patch(path: string, patch: object, done: (failure: ApiFailure | null) => void): ApiCall
 }

@@ -5,6 +5,7 @@
  * (static.ts), a DNS name (dns.ts) and the Kubernetes API (kubernetes.ts).
  */
 import type { Address } from '../transport/transport.ts'
+import type { ApiFailure } from './api-source.ts'
 
 /** A possible member. */
 export interface Candidate {
@@ -18,6 +19,8 @@ export interface Candidate {
   readonly isStopped: boolean
   /** The pod is being deleted (`deletionTimestamp`). */
   readonly stopping: boolean
+  /** The pod lacks the label of `Discovery.labels`. */
+  readonly lacksLabel?: true
 }
 
 export interface DiscoverySnapshot {
@@ -43,7 +46,22 @@ export interface DiscoveryEvents {
   gone(name: string, uid: string): void
 }
 
+/** The label that the client Services select. */
+export interface PodLabels {
+  /**
+   * Sets or removes the label of the pod with this name and UID. Calls `done` once, with `null` on
+   * success, unless the source is closed before.
+   */
+  set(
+    pod: { readonly name: string; readonly uid: string },
+    isSet: boolean,
+    done: (failure: ApiFailure | null) => void,
+  ): void
+}
+
 export interface Discovery {
+  /** Only with Kubernetes, and if a label is configured. */
+  readonly labels?: PodLabels | undefined
   /**
    * Starts the source. Callbacks come later. Their exceptions are logged and do not end the source.
    */

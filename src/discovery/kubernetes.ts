@@ -19,7 +19,7 @@ import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ApiCall, ApiCollection, ApiEvent, ApiFailure, ApiPage, ApiSource, WatchHandlers } from './api-source.ts'
-import type { Discovery, DiscoveryEvents } from './discovery.ts'
+import type { Discovery, DiscoveryEvents, PodLabels } from './discovery.ts'
 import { ListWatch } from './list-watch.ts'
 import { type StateChange, StatefulSetPods } from './statefulset-pods.ts'
 
@@ -31,6 +31,7 @@ const MAX_EVENT_BYTES = 4 * 1024 * 1024
 const MAX_REFUSAL_BYTES = 16 * 1024
 /** Idle connections are probed by TCP after this time, to notice a server that has disappeared. */
 const KEEP_ALIVE_MS = 30_000
+const PATCH_TIMEOUT_MS = 3_000
 const NEWLINE = 0x0a
 
 export interface KubernetesDiscoveryOptions {
@@ -47,9 +48,12 @@ export interface KubernetesDiscoveryOptions {
   readonly selfUid: string
   /** The gossip port of all pods. */
   readonly gossipPort: number
+  /** The label that the client Services select. Default: no label is read or changed. */
+  readonly serviceLabel?: string | undefined
 }
 
 export class KubernetesDiscovery implements Discovery {
+  readonly labels: PodLabels | undefined
   readonly #logger: Logger
   readonly #state: StatefulSetPods
   readonly #pods: ListWatch
@@ -59,11 +63,27 @@ export class KubernetesDiscovery implements Discovery {
 
   /** Throws a `RangeError` if `selfUid` is empty. */
   constructor(options: KubernetesDiscoveryOptions) {
-    const { clock, random, logger, source, namespace, selector, statefulSet, selfUid, gossipPort } = options
+    const { clock, random, logger, source, namespace, selector, statefulSet, selfUid, gossipPort, serviceLabel } =
+      options
     this.#logger = logger
-    this.#state = new StatefulSetPods({ statefulSet, selfUid, gossipPort })
+    this.#state = new StatefulSetPods({ statefulSet, selfUid, gossipPort, serviceLabel })
     const shared = { clock, random, logger, source }
     const space = encodeURIComponent(namespace)
+    if (serviceLabel !== undefined) {
+      this.labels = {
+        set: ({ name, uid }, isSet, done) => {
+          // With the UID, the API refuses to change a later pod with this name.
+          const patch = { metadata: { uid, labels: { [serviceLabel]: isSet ? 'true' : null } } }
+          const end = (failure: ApiFailure | null): void => {
+            timer.cancel()
+            call.abort()
+            if (this.#events !== null) done(failure)
+          }
+          const timer = clock.after(PATCH_TIMEOUT_MS, () => end({ status: 0, message: 'no response in time' }))
+          const call = source.patch(`/api/v1/namespaces/${space}/pods/${encodeURIComponent(name)}`, patch, end)
+        },
+      }
+    }
     this.#pods = new ListWatch({
       ...shared,
       collection: { path: `/api/v1/namespaces/${space}/pods`, labelSelector: selector },
@@ -174,7 +194,7 @@ class ClientSource implements ApiSource {
     url.searchParams.set('limit', String(limit))
     if (continueToken !== '') url.searchParams.set('continue', continueToken)
     const call = new Call(done)
-    void this.#get(url, call, (response) => {
+    void this.#send(url, call, (response) => {
       readBody(response, MAX_PAGE_BYTES, call, (body) => call.end(readPage(body)))
     })
     return call
@@ -187,10 +207,16 @@ class ClientSource implements ApiSource {
     url.searchParams.set('resourceVersion', resourceVersion)
     url.searchParams.set('timeoutSeconds', String(timeoutSeconds))
     const call = new Call<ApiFailure | null>(handlers.ended)
-    void this.#get(url, call, (response) => {
+    void this.#send(url, call, (response) => {
       handlers.opened()
       readEvents(response, call, handlers.event)
     })
+    return call
+  }
+
+  patch(path: string, patch: object, done: (failure: ApiFailure | null) => void): ApiCall {
+    const call = new Call(done)
+    void this.#send(this.#url({ path }), call, () => call.end(null), JSON.stringify(patch))
     return call
   }
 
@@ -202,16 +228,26 @@ class ClientSource implements ApiSource {
   }
 
   /**
-   * Sends the request. Calls `accept` for a response with status 200, and ends the call otherwise.
+   * Sends a GET, or a PATCH if there is a `patch`. Calls `accept` for a response with status 200,
+   * and ends the call otherwise.
    */
-  async #get(url: URL, call: Call<ApiFailure>, accept: (response: http.IncomingMessage) => void): Promise<void> {
-    const options: https.RequestOptions = { headers: { accept: 'application/json' } }
+  async #send(
+    url: URL,
+    call: Call<ApiFailure>,
+    accept: (response: http.IncomingMessage) => void,
+    patch?: string,
+  ): Promise<void> {
+    const headers = { accept: 'application/json' }
+    const options: https.RequestOptions =
+      patch === undefined
+        ? { headers }
+        : { method: 'PATCH', headers: { ...headers, 'content-type': 'application/merge-patch+json' } }
     try {
       await this.#config.applyToHTTPSOptions(options)
       if (call.over) return
       // The default agent would keep the first certificate authority.
       options.agent = false
-      const request = (url.protocol === 'https:' ? https : http).get(url, options)
+      const request = (url.protocol === 'https:' ? https : http).request(url, options).end(patch)
       call.request = request
       request.on('error', (error) => call.end({ status: 0, message: error.message }))
       request.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))

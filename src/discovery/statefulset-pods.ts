@@ -33,6 +33,8 @@ export interface StatefulSetPodsOptions {
   readonly selfUid: string
   /** The gossip port of all pods. */
   readonly gossipPort: number
+  /** The label that the client Services select, with the value `true`. */
+  readonly serviceLabel?: string | undefined
 }
 
 /** The pod with this UID was deleted. */
@@ -64,6 +66,7 @@ interface PodObject {
   readonly metadata?: {
     readonly name?: unknown
     readonly uid?: unknown
+    readonly labels?: Readonly<Record<string, unknown>>
     readonly deletionTimestamp?: unknown
     readonly ownerReferences?: readonly { readonly kind?: unknown; readonly name?: unknown }[]
   }
@@ -89,6 +92,7 @@ export class StatefulSetPods {
   readonly #statefulSet: string
   readonly #selfUid: string
   readonly #gossipPort: number
+  readonly #serviceLabel: string | undefined
   /** By name, which is unique in a namespace. */
   readonly #pods = new Map<string, Pod>()
   /** A valid list was received. */
@@ -102,6 +106,7 @@ export class StatefulSetPods {
     this.#statefulSet = options.statefulSet
     this.#selfUid = options.selfUid
     this.#gossipPort = options.gossipPort
+    this.#serviceLabel = options.serviceLabel
   }
 
   /** Loaded means both collections. With the pods alone, no member would be expected. */
@@ -187,6 +192,7 @@ export class StatefulSetPods {
     if (typeof name !== 'string' || name === '' || uid === null) return null
     if (this.#pods.get(name)?.uid !== uid && !this.#owns(metadata?.ownerReferences)) return null
     const finished = status?.phase === 'Succeeded' || status?.phase === 'Failed'
+    const lacksLabel = this.#serviceLabel !== undefined && metadata?.labels?.[this.#serviceLabel] !== 'true'
     return {
       name,
       // Another pod may have the address of a finished one.
@@ -194,6 +200,7 @@ export class StatefulSetPods {
       uid,
       isStopped: finished || (status?.phase === 'Pending' && !hasRun(status.containerStatuses)),
       stopping: typeof metadata?.deletionTimestamp === 'string',
+      ...(lacksLabel ? { lacksLabel } : {}),
     }
   }
 
@@ -233,5 +240,11 @@ function isCount(value: unknown): value is number {
 }
 
 function isSame(a: Candidate, b: Candidate): boolean {
-  return a.uid === b.uid && a.address === b.address && a.isStopped === b.isStopped && a.stopping === b.stopping
+  return (
+    a.uid === b.uid &&
+    a.address === b.address &&
+    a.isStopped === b.isStopped &&
+    a.stopping === b.stopping &&
+    a.lacksLabel === b.lacksLabel
+  )
 }

@@ -97,6 +97,11 @@ export const CallKind = {
   /** Returns the number of all subscriptions. */
   Subscriptions: 56,
 
+  // Node.
+
+  /** Returns whether the receiver suspects a process, or takes it for dead. */
+  IsMissing: 58,
+
   // Transport.
 
   /** The receiver forwards the contained call to a third member. */

@@ -6,6 +6,7 @@
  * When routes change, replication notifies the cache. The subsystems do not know each other.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import {
   type Cache,
   type CacheCalls,
@@ -52,6 +53,7 @@ import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
 import { GIVE_UP_MS, TOMBSTONE_MS, TRANSFER_CHECK_MS } from './options.ts'
 import { PeerReachability } from './peer-reachability.ts'
+import { ServiceLabel } from './service-label.ts'
 
 export interface NodeOptions extends ClusterMembersOptions {
   /** Streams of other clusters are rejected. */
@@ -124,6 +126,7 @@ export class Node {
   readonly #calls: Calls
   readonly #relay: Relay
   readonly #reach: PeerReachability
+  readonly #serviceLabel: ServiceLabel
   readonly #hybrid: HybridClock
   readonly #clockSync: ClockSync
   readonly #featureLevel: FeatureLevel
@@ -181,6 +184,14 @@ export class Node {
       membership: this.#membership,
       calls: this.#calls,
       ownAddress: options.peerAddress,
+    })
+    this.#serviceLabel = new ServiceLabel({
+      clock,
+      logger,
+      membership: this.#membership,
+      calls: this.#relay,
+      labels: parts.discovery.labels,
+      size: () => members.view.size,
     })
     this.#links = new Links({
       self: () => this.#identity(),
@@ -504,6 +515,7 @@ export class Node {
         memberChanged: (member, previous) => this.#memberChanged(member, previous),
         declaredDead: () => this.#replication.onDeclaredDead(),
         replaced: () => this.#parts.replaced(),
+        hasStream: (other) => this.#calls.isOpen(other) || this.#calls.isReachedBy(other),
       },
     )
   }
@@ -546,19 +558,22 @@ export class Node {
       this.#members.memberUp(name, meta.decommissioned)
       this.#replication.memberPresent({ name, generation })
       this.#links.keep({ name, generation }, meta.peerAddress)
-      this.#viewSoon()
+      if (!isOnlyNewTable(member, previous)) this.#viewSoon()
       this.#replication.memberTableVersion({ name, generation }, meta.tableVersion)
     } else if (previous === undefined || isLive(previous)) {
       this.#members.memberDown(member)
       this.#links.drop(name)
       this.#refreshView()
       this.#replication.memberGone(name)
+      // The failover begins now.
+      this.#planTick(0)
     }
   }
 
   #discovered(snapshot: DiscoverySnapshot): void {
     if (this.#closed) return
     this.#members.discovered(snapshot)
+    this.#serviceLabel.discovered(snapshot)
     this.#seed()
     const { name, podUid, usesKubernetes } = this.#options
     const own = snapshot.candidates.find((candidate) => candidate.name === name && candidate.uid === podUid)
@@ -606,6 +621,7 @@ export class Node {
     do members.refreshView(this.#leaving, this.#featureLevel)
     while (this.#featureLevel.update())
     this.#replication.setView(members.view)
+    this.#serviceLabel.review()
   }
 
   /**
@@ -624,5 +640,18 @@ export class Node {
   #checkView(): void {
     this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
     if (this.#members.isViewOutdated()) this.#refreshView()
+    else this.#serviceLabel.review()
   }
+}
+
+/** A new view makes replication read all slots, and each batch of a transfer has a new table. */
+function isOnlyNewTable(member: Member, previous: Member | undefined): boolean {
+  const rest = ({ state, generation, address, meta }: Member) => ({
+    state,
+    generation,
+    address,
+    ...meta,
+    tableVersion: 0,
+  })
+  return previous !== undefined && isDeepStrictEqual(rest(member), rest(previous))
 }

@@ -31,6 +31,15 @@ export const MAX_REGISTERED_SEEDS = 64
  */
 export const STREAM_FAILURE_MS = 10_000
 
+// Service label
+
+/** How long the others have to confirm a death, and the pause before they are asked again. */
+export const CONFIRM_DEATH_MS = 500
+/** How long a member has to change a label before the next one tries it. */
+export const LABEL_TURN_MS = 1_000
+/** Time between two requests for the same change. */
+export const LABEL_RETRY_MS = 2_000
+
 // Clock
 
 /** Interval of the checks after the clock has settled. Before that, every call checks. */

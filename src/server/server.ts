@@ -396,6 +396,7 @@ async function openDiscovery(options: Options, { clock, random, logger }: Server
     namespace: options.kubernetesNamespace ?? '',
     selector: options.kubernetesSelector ?? '',
     statefulSet: options.kubernetesStatefulSet ?? '',
+    serviceLabel: options.kubernetesServiceLabel ?? undefined,
     selfUid: options.podUid ?? '',
     gossipPort: options.gossipPort,
   })

@@ -67,6 +67,7 @@ test('all options have defaults', () => {
     kubernetesNamespace: null,
     kubernetesSelector: null,
     kubernetesStatefulSet: null,
+    kubernetesServiceLabel: null,
     podUid: null,
     zone: null,
     replicas: 1,
@@ -294,6 +295,7 @@ test('contradicting options are rejected', () => {
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
     [kubernetes, 'kubernetesStatefulSet is not given'],
+    [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
     [
       ['--max-value-bytes', '13MiB'],
       'maxBodyBytes is 16777216, but a value of maxValueBytes, which is 13631488, must fit into it as base64',

@@ -2,10 +2,12 @@
  * Discovery by Kubernetes with an API server on real sockets. Timeouts use the virtual clock: a
  * test advances it, and runs the real event loop in between.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { KubeConfig } from '@kubernetes/client-node'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -42,7 +44,7 @@ class World {
   readonly #accepted = new Map<string, boolean>()
   #discovery: KubernetesDiscovery | null = null
 
-  discovery(user: object = {}): KubernetesDiscovery {
+  discovery(user: object = {}, serviceLabel?: string): KubernetesDiscovery {
     const config = new KubeConfig()
     config.loadFromOptions({
       clusters: [{ name: 'fake', server: this.server.url, skipTLSVerify: true }],
@@ -62,6 +64,7 @@ class World {
       statefulSet: 'jackdaw',
       selfUid: 'uid-0',
       gossipPort: 7946,
+      serviceLabel,
     })
     return this.#discovery
   }
@@ -69,6 +72,7 @@ class World {
   #noting(source: ApiSource): ApiSource {
     return {
       list: (...call) => source.list(...call),
+      patch: (...call) => source.patch(...call),
       watch: (collection, resourceVersion, timeoutSeconds, handlers) => {
         this.#accepted.set(collection.path, false)
         return source.watch(collection, resourceVersion, timeoutSeconds, {
@@ -177,6 +181,39 @@ scenario('discovery lists all objects, reports them, and watches from their vers
   assert.is(world.snapshots.at(-1)?.candidates[2]?.isStopped, true)
   server.put('statefulsets', statefulSetObject(1))
   await world.until('the new size', () => world.snapshots.at(-1)?.wanted.length === 1)
+})
+
+scenario('discovery reports pods without the Service label, and changes it only for the same UID', async (world) => {
+  const { server } = world
+  server.put('pods', podObject('jackdaw-0', 'uid-0', { metadata: { labels: { serves: 'true' } } }))
+  const discovery = world.discovery({}, 'serves')
+  discovery.start(world.events)
+  await world.watching()
+  assert.equal(
+    world.snapshots[0]?.candidates.map(({ lacksLabel }) => lacksLabel),
+    [undefined, true],
+  )
+  const patches: unknown[] = []
+  server.intercept = ({ path }, response) => {
+    const { method, headers } = response.req
+    void json(response.req).then((body) => {
+      patches.push([method, path, headers['content-type'], body])
+      if (patches.length < 3) response.writeHead(patches.length === 1 ? 200 : 403).end('{"message":"forbidden"}')
+    })
+    return true
+  }
+  const results: unknown[] = []
+  for (const [i, isSet] of [true, false, true].entries()) {
+    discovery.labels?.set({ name: 'jackdaw-1', uid: 'uid-1' }, isSet, (failure) => results.push(failure))
+    await world.until('the request', () => patches.length > i)
+    await world.until('the result', () => results.length > i, i === 2 ? 1000 : 0)
+  }
+  const request = ['PATCH', '/api/v1/namespaces/birds/pods/jackdaw-1', 'application/merge-patch+json']
+  assert.equal(
+    patches,
+    ['true', null, 'true'].map((serves) => [...request, { metadata: { uid: 'uid-1', labels: { serves } } }]),
+  )
+  assert.equal(results, [null, { status: 403, message: 'forbidden' }, { status: 0, message: 'no response in time' }])
 })
 
 watched('discovery only lists and watches its own namespace, selector and StatefulSet', async (_world, server) => {

@@ -12,6 +12,7 @@ import { Kube, NAMESPACE } from './kube.ts'
 import { Report } from './report.ts'
 import type { Context, Scenario } from './scenario.ts'
 import { apiAway } from './scenarios/api-away.ts'
+import { deadPodsRemoved } from './scenarios/dead-pods.ts'
 import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
@@ -62,6 +63,7 @@ const SCENARIOS: readonly Scenario[] = [
   drained,
   nodeCrashed,
   nodeCut,
+  deadPodsRemoved,
   apiAway,
   allDeleted,
   allKilledWithVolumes,

@@ -2,7 +2,7 @@
  * A simulated Kubernetes: it reports the pods of a StatefulSet to each member, with different
  * delays, and nothing during an outage of its API.
  */
-import type { Discovery, DiscoveryEvents, DiscoverySnapshot } from '../../src/discovery/index.ts'
+import type { Discovery, DiscoveryEvents, DiscoverySnapshot, PodLabels } from '../../src/discovery/index.ts'
 import type { HostClock } from './fake-clock.ts'
 
 interface Pod {
@@ -11,10 +11,17 @@ interface Pod {
   readonly address: string
   stopping: boolean
   isStopped: boolean
+  lacksLabel: boolean
 }
 
 export class Platform {
   replicas: number
+  /** Members may change the label that the client Services select. */
+  allowsLabels = false
+  /** The time until a change of a label takes effect, and again until its response. */
+  patchMs = 40
+  /** Called when the process with the clock `by` asks for the removal. */
+  onLabelRemoved: ((pod: string, by: HostClock) => void) | null = null
   #away = false
   #lags = false
   readonly #pods = new Map<string, Pod>()
@@ -34,7 +41,9 @@ export class Platform {
   }
 
   create(name: string, uid: string, address: string): void {
-    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false })
+    const known = this.#pods.get(name)
+    const lacksLabel = known?.uid === uid && known.lacksLabel
+    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel })
     this.#tell()
   }
 
@@ -64,6 +73,16 @@ export class Platform {
     this.#tell()
   }
 
+  /** Whether the Services leave out a pod that is not being deleted. */
+  isOutOfService(name: string): boolean {
+    const pod = this.#pods.get(name)
+    return pod?.lacksLabel === true && !pod.stopping
+  }
+
+  get away(): boolean {
+    return this.#away
+  }
+
   set away(away: boolean) {
     this.#away = away
     this.#tell()
@@ -81,21 +100,40 @@ export class Platform {
   }
 
   discovery(clock: HostClock): Discovery {
-    return new Watcher(clock, this.#watchers, () =>
-      this.#away || this.#disconnected.has(clock) ? null : this.#snapshot(),
-    )
+    const snapshot = (): DiscoverySnapshot | null => (this.#reaches(clock) ? this.#snapshot() : null)
+    return new Watcher(clock, this.#watchers, snapshot, this.allowsLabels ? this.#labels(clock) : undefined)
+  }
+
+  #reaches(clock: HostClock): boolean {
+    return !this.#away && !this.#disconnected.has(clock)
+  }
+
+  #labels(clock: HostClock): PodLabels {
+    return {
+      set: ({ name, uid }, isSet, done) => {
+        if (!isSet) this.onLabelRemoved?.(name, clock)
+        clock.after(this.patchMs, () => {
+          const pod = this.#pods.get(name)
+          const isDone = this.#reaches(clock) && pod?.uid === uid
+          if (isDone) pod.lacksLabel = !isSet
+          if (isDone) this.#tell()
+          clock.after(this.patchMs, () => done(isDone ? null : { status: 0, message: 'no response' }))
+        })
+      },
+    }
   }
 
   #snapshot(): DiscoverySnapshot {
     return {
       isLoaded: true,
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
-      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped }) => ({
+      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, lacksLabel }) => ({
         name,
         uid,
         address: this.#lags ? null : address,
         stopping,
         isStopped: isStopped || this.#lags,
+        ...(lacksLabel ? { lacksLabel } : {}),
       })),
     }
   }
@@ -108,12 +146,19 @@ export class Platform {
 const TELL_AFTER_MS = 30
 
 class Watcher implements Discovery {
+  readonly labels: PodLabels | undefined
   readonly #clock: HostClock
   readonly #watchers: Set<Watcher>
   readonly #snapshot: () => DiscoverySnapshot | null
   #events: DiscoveryEvents | null = null
 
-  constructor(clock: HostClock, watchers: Set<Watcher>, snapshot: () => DiscoverySnapshot | null) {
+  constructor(
+    clock: HostClock,
+    watchers: Set<Watcher>,
+    snapshot: () => DiscoverySnapshot | null,
+    labels: PodLabels | undefined,
+  ) {
+    this.labels = labels
     this.#clock = clock
     this.#watchers = watchers
     this.#snapshot = snapshot

@@ -19,6 +19,8 @@ networkPolicy:
   enabled: true
   egress:
     enabled: true
+service:
+  removeDeadPods: true
 grpcService:
   headless: true
 ingress:

@@ -25,6 +25,10 @@
   value: app.kubernetes.io/name={{ include "jackdaw.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
 - name: JACKDAW_KUBERNETES_STATEFUL_SET
   value: {{ include "jackdaw.fullname" . }}
+{{- if .Values.service.removeDeadPods }}
+- name: JACKDAW_KUBERNETES_SERVICE_LABEL
+  value: {{ include "jackdaw.serviceLabel" . }}
+{{- end }}
 {{- else }}
 - name: JACKDAW_DNS_NAME
   value: {{ include "jackdaw.fullname" . }}-headless.$(JACKDAW_KUBERNETES_NAMESPACE).svc

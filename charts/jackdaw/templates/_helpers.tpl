@@ -17,6 +17,20 @@ app.kubernetes.io/name: {{ include "jackdaw.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/*
+The label that members remove from a dead pod. Pods always have it, so that the Services keep their
+endpoints when service.removeDeadPods is switched on.
+*/}}
+{{- define "jackdaw.serviceLabel" -}}jackdaw/in-service{{- end -}}
+
+{{/* The selector of the Services for clients. */}}
+{{- define "jackdaw.clientSelector" -}}
+{{ include "jackdaw.selectorLabels" . }}
+{{- if .Values.service.removeDeadPods }}
+{{ include "jackdaw.serviceLabel" . }}: "true"
+{{- end }}
+{{- end -}}
+
 {{- define "jackdaw.labels" -}}
 {{- $own := dict
   "app.kubernetes.io/version" .Chart.AppVersion

@@ -43,6 +43,7 @@ discovery: discovery
 dns-name: ""
 kubernetes-namespace: ""
 kubernetes-selector: ""
+kubernetes-service-label: service.removeDeadPods
 kubernetes-stateful-set: ""
 pod-uid: ""
 zone: zoneLabel

@@ -114,6 +114,9 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- $_ := set $ports $port $name -}}
 {{- end -}}
 {{- with $values.service -}}
+{{- if and .removeDeadPods (ne $values.discovery "kubernetes") -}}
+{{- fail (printf "service.removeDeadPods is true, but discovery is %s, which has no access to the Kubernetes API: use discovery kubernetes" $values.discovery) -}}
+{{- end -}}
 {{- if and .externalTrafficPolicy (eq .type "ClusterIP") -}}
 {{- fail (printf "service.externalTrafficPolicy is %s, but service.type is ClusterIP, which accepts no external traffic: use NodePort or LoadBalancer" .externalTrafficPolicy) -}}
 {{- end -}}

@@ -1,5 +1,5 @@
 {{- if and .Values.rbac.create (eq .Values.discovery "kubernetes") }}
-# Discovery reads the pods of the StatefulSet and their expected number. It writes nothing.
+# Discovery reads the pods of the StatefulSet and their expected number.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -13,4 +13,15 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch]
+  {{- if .Values.service.removeDeadPods }}
+  # For the label of dead pods. The list has every name that a pod of this release can have, so that
+  # it also holds after `kubectl scale`.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [patch]
+    resourceNames:
+      {{- range until 100 }}
+      - {{ include "jackdaw.fullname" $ }}-{{ . }}
+      {{- end }}
+  {{- end }}
 {{- end }}

@@ -19,7 +19,7 @@ spec:
   trafficDistribution: {{ . }}
   {{- end }}
   selector:
-    {{- include "jackdaw.selectorLabels" . | nindent 4 }}
+    {{- include "jackdaw.clientSelector" . | nindent 4 }}
   ports:
     - name: grpc
       port: {{ ternary 50051 .Values.grpcService.port .Values.grpcService.headless }}

@@ -25,7 +25,7 @@ spec:
   trafficDistribution: {{ . }}
   {{- end }}
   selector:
-    {{- include "jackdaw.selectorLabels" . | nindent 4 }}
+    {{- include "jackdaw.clientSelector" . | nindent 4 }}
   ports:
     - name: http
       port: {{ .Values.service.port }}

@@ -36,6 +36,7 @@ spec:
     metadata:
       labels:
         {{- include "jackdaw.selectorLabels" . | nindent 8 }}
+        {{ include "jackdaw.serviceLabel" . }}: "true"
         {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

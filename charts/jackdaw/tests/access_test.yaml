@@ -15,6 +15,14 @@ tests:
           value:
             - { apiGroups: [""], resources: [pods], verbs: [get, list, watch] }
             - { apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch] }
+  - it: can patch only its own pods with service.removeDeadPods
+    template: templates/role.yaml
+    set:
+      service.removeDeadPods: true
+    asserts:
+      - equal: { path: "rules[2].verbs", value: [patch] }
+      - equal: { path: "rules[2].resourceNames[99]", value: jackdaw-99 }
+      - lengthEqual: { path: "rules[2].resourceNames", count: 100 }
   - it: binds the given service account
     template: templates/rolebinding.yaml
     set:

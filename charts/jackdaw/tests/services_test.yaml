@@ -50,6 +50,16 @@ tests:
     asserts:
       - equal: { path: spec.clusterIP, value: None }
       - equal: { path: "spec.ports[0].port", value: 50051 }
+  - it: selects the label that members remove from dead pods, but not between members
+    set:
+      service.removeDeadPods: true
+    asserts:
+      - template: templates/service.yaml
+        equal: { path: 'spec.selector["jackdaw/in-service"]', value: "true" }
+      - template: templates/service-grpc.yaml
+        equal: { path: 'spec.selector["jackdaw/in-service"]', value: "true" }
+      - template: templates/service-headless.yaml
+        notExists: { path: 'spec.selector["jackdaw/in-service"]' }
   - it: lets members find each other before they are ready
     template: templates/service-headless.yaml
     asserts:

@@ -11,6 +11,7 @@ import { DataWatch } from './data-watch.ts'
 import { Exemptions } from './exemptions.ts'
 import { Faults } from './faults.ts'
 import { History } from './history/history.ts'
+import { watchLabels } from './label-watch.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
 import { Timeline } from './timeline.ts'
@@ -110,6 +111,8 @@ function runSeed(seed: number, print: boolean): Outcome {
   const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
   const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
+  run.platform.allowsLabels = true
+  watchLabels(run, timeline, verdict)
   const watchOwnership = run.clock.observer
   run.clock.observer = () => {
     watchOwnership?.()

@@ -478,6 +478,16 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'disks.test.ts',
     test: 'after a step back of all clocks, the latest volumes still win',
   },
+  'death-not-confirmed': {
+    consequence: 'a minority takes the pods of the majority out of the Service',
+    rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],
+    seed: 2,
+  },
+  'label-not-restored': {
+    consequence: 'a member that was declared dead stays outside the Service',
+    rewrites: [{ file: 'node/service-label.ts', find: "member.state === 'alive' && pod.lacksLabel", replace: 'false' }],
+    seed: 2,
+  },
   'replica-of-any-age': {
     consequence: 'a replica whose stream stalls answers reads with data that is older than their limit',
     rewrites: [

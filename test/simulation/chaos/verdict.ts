@@ -11,6 +11,8 @@ export const INVARIANTS = {
   'refuse leaves one writer': 'with partition=refuse, two members never accept writes for one slot at the same time',
   'minorities refuse writes': 'with partition=refuse, a minority of the expected members accepts no write after 1 s',
   'new members ask first': 'a new member does not take a slot that belongs to a member it has not met yet',
+  'minorities remove no pod': 'a member in a minority takes no pod out of the Service',
+  'running pods are in the Service': 'a pod whose member runs has its label again in seconds, if the API is available',
   'copies converge': 'after the last fault, all in-sync copies become equal in bounded time, including tombstones',
   'in-sync copies are current':
     'an in-sync copy has every entry that is older than the longest allowed silence of its stream',

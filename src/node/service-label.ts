@@ -1,0 +1,150 @@
+/**
+ * Service label: takes the pod of a dead member out of the client Services, long before Kubernetes
+ * notices that its node is lost. The Services select a label that every pod has when it is created.
+ *
+ * - A member removes the label of a pod if more than half of the expected members, itself included,
+ *   have just confirmed that they do not see its member alive. It does so once for each death, so a
+ *   member that was only cut off keeps the label that it has set again.
+ * - A member sets the label of its own pod, and of each pod whose member it sees alive, whenever
+ *   the API reports that it is missing. So a removal that arrives late does no lasting harm.
+ *
+ * Members take turns by name, so that one request is usually enough. A pod with the label is in the
+ * Services only while it is ready.
+ */
+import type { Candidate, DiscoverySnapshot, PodLabels } from '../discovery/index.ts'
+import type { Clock } from '../lib/clock.ts'
+import { bool, decode, encode, struct, text, u48 } from '../lib/layout.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Member, Swim } from '../membership/index.ts'
+import { CallKind } from '../model/call-kind.ts'
+import type { Relay } from '../transport/relay.ts'
+import { CONFIRM_DEATH_MS, LABEL_RETRY_MS, LABEL_TURN_MS } from './options.ts'
+
+export interface ServiceLabelParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly membership: Pick<Swim, 'self' | 'member' | 'members'>
+  readonly calls: Pick<Relay, 'call' | 'handle'>
+  /** `undefined` if this member changes no labels. It still answers the others. */
+  readonly labels: PodLabels | undefined
+  /** The number of members that may be running, with this one. */
+  readonly size: () => number
+}
+
+/** A change of the label of one pod. */
+interface Task {
+  readonly pod: Pod
+  /** The death that calls for a removal. `null` if the label is to be set. */
+  readonly death: Member | null
+  readonly sinceMs: number
+  /** The next attempt is not earlier. Infinite during one, and after a removal. */
+  notBeforeMs: number
+  hasFailed: boolean
+}
+
+type Pod = Candidate & { readonly name: string }
+
+const PROCESS = struct({ name: text, generation: u48 })
+
+export class ServiceLabel {
+  readonly #parts: ServiceLabelParts
+  #pods: readonly Pod[] = []
+  /** By name of the pod. */
+  readonly #tasks = new Map<string, Task>()
+
+  constructor(parts: ServiceLabelParts) {
+    this.#parts = parts
+    parts.calls.handle(CallKind.IsMissing, (_from, body, respond) => {
+      const { name, generation } = decode(PROCESS, body)
+      const member = parts.membership.member(name)
+      respond?.(encode(bool, member?.generation === generation && member.state !== 'alive'))
+    })
+  }
+
+  discovered({ candidates }: DiscoverySnapshot): void {
+    this.#pods = candidates.filter((pod): pod is Pod => pod.name !== null && !pod.stopping)
+    for (const name of this.#tasks.keys()) if (!this.#pods.some((pod) => pod.name === name)) this.#tasks.delete(name)
+  }
+
+  /** Must be called after changes of pods and members, and once a second. O(members). */
+  review(): void {
+    if (this.#parts.labels === undefined) return
+    const nowMs = this.#parts.clock.now()
+    for (const pod of this.#pods) {
+      const task = this.#taskFor(pod, nowMs)
+      if (task === null) this.#tasks.delete(pod.name)
+      else {
+        this.#tasks.set(pod.name, task)
+        // Another member has removed it.
+        if (task.death !== null && pod.lacksLabel) task.notBeforeMs = Number.POSITIVE_INFINITY
+        if (nowMs >= task.notBeforeMs && nowMs >= task.sinceMs + this.#waitMs(task)) this.#attempt(task)
+      }
+    }
+  }
+
+  #taskFor(pod: Pod, nowMs: number): Task | null {
+    const { membership } = this.#parts
+    const member = pod.name === membership.self().name ? membership.self() : membership.member(pod.name)
+    if (member?.meta.uid !== pod.uid) return null
+    if (member.state !== 'dead' && !(member.state === 'alive' && pod.lacksLabel)) return null
+    const death = member.state === 'dead' ? member : null
+    const known = this.#tasks.get(pod.name)
+    const isSame =
+      known?.pod.uid === pod.uid &&
+      known.death?.generation === death?.generation &&
+      known.death?.incarnation === death?.incarnation
+    return isSame ? known : { pod, death, sinceMs: nowMs, notBeforeMs: 0, hasFailed: false }
+  }
+
+  /** The time that the members before this one have for a task. A pod sets its own label first. */
+  #waitMs({ pod, death }: Task): number {
+    const self = this.#parts.membership.self().name
+    if (pod.name === self) return 0
+    const earlier = this.#alive().filter(({ name }) => name < self).length
+    return (earlier + (death === null ? 2 : 0)) * LABEL_TURN_MS
+  }
+
+  #attempt(task: Task): void {
+    task.notBeforeMs = Number.POSITIVE_INFINITY
+    if (task.death === null) this.#change(task)
+    else
+      this.#confirm(task.death, (isConfirmed) => {
+        if (isConfirmed && this.#tasks.get(task.pod.name) === task) this.#change(task)
+        else task.notBeforeMs = this.#parts.clock.now() + CONFIRM_DEATH_MS
+      })
+  }
+
+  /** A member that is cut off declares the others dead one by one, so its own view is not enough. */
+  #confirm(death: Member, done: (isConfirmed: boolean) => void): void {
+    const others = this.#alive()
+    let missing = Math.floor(this.#parts.size() / 2)
+    let open = others.length
+    if (open === 0) done(false)
+    for (const { name } of others) {
+      this.#parts.calls.call(name, CallKind.IsMissing, encode(PROCESS, death), CONFIRM_DEATH_MS, (_failure, body) => {
+        if (body !== null && decode(bool, body) && --missing === 0) done(true)
+        if (--open === 0 && missing > 0) done(false)
+      })
+    }
+  }
+
+  #change(task: Task): void {
+    const { clock, labels, logger } = this.#parts
+    const { pod, death } = task
+    labels?.set(pod, death === null, (failure) => {
+      // The label is set until the API reports it.
+      if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
+      if (failure === null)
+        logger.info(
+          { pod: pod.name },
+          death === null ? 'pod put back into the Service' : 'pod taken out of the Service',
+        )
+      else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')
+      task.hasFailed ||= failure !== null
+    })
+  }
+
+  #alive(): Member[] {
+    return this.#parts.membership.members().filter(({ state }) => state === 'alive')
+  }
+}
