@@ -92,10 +92,10 @@ test('a hint causes an immediate probe, at most once in 200 ms', () => {
   assert.is(probes(), before + 2)
 })
 
-test('a hint about a crashed member leads to a suspicion within 500 ms', () => {
+test('a hint about a silent member leads to a suspicion within 500 ms', () => {
   const cluster = new SwimCluster(4)
   const [a, b] = cluster.startAll(3) as [SwimNode, SwimNode]
-  cluster.kill(b)
+  cluster.network.kill(b.host.name, true)
   a.swim.hintUnreachable(b.name)
   cluster.clock.runUntilTrue(() => a.swim.member(b.name)?.state === 'suspect', 510, 'the hint raised suspicion')
 })
