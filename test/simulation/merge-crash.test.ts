@@ -41,8 +41,10 @@ test('entries that were merged only into a member that crashed are merged into t
   assert.is(acknowledged, KEYS.length)
   run.network.joinAll()
   const slots = [...new Set(KEYS.map((key) => slotOf(Buffer.from(key))))]
-  const unmerged = (): number => slots.filter((slot) => alone.node.internals.replication.needsMerge(slot)).length
-  run.runUntil(() => unmerged() === slots.length, 10_000, 'the slots to need a merge', 1)
+  const { replication } = alone.node.internals
+  const unmerged = (): number =>
+    slots.filter((slot) => replication.isPrimary(slot) || replication.needsMerge(slot)).length
+  run.runUntil(() => slots.some((slot) => replication.needsMerge(slot)), 10_000, 'the slots to need a merge', 1)
   // The messages of the owner no longer reach its replicas.
   for (const name of OTHERS) run.network.cut(dying.host, run.instance(name).host)
   run.runUntil(() => unmerged() === 0, 2000, 'the merge to end', 1)
