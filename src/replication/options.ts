@@ -185,10 +185,10 @@ export const DELETED_ENTRIES_PER_TURN = 512
 // Transfer of ownership
 
 /**
- * Slots in one transfer, and in one turn of a failover. Higher: longer pauses, by up to 10 ms for
- * each thousand. Lower: more terms, and stops take longer.
+ * Slots in one turn of a failover: 1,024, and 64 in simulations with few slots. Higher: longer
+ * pauses, by up to 10 ms for each thousand. Lower: more terms.
  */
-export const MAX_TAKEN_SLOTS = 1024
+export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
 /** Period in which the target of a transfer checks whether its requested entries have arrived. */

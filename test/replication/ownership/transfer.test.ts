@@ -13,7 +13,7 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { Role } from '../../../src/replication/core/slot-table.ts'
-import { MAX_TAKEN_SLOTS } from '../../../src/replication/options.ts'
+import { TRANSFER_BATCH_SLOTS } from '../../../src/replication/options.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
@@ -294,11 +294,15 @@ test('a leaving member transfers all slots to its replica, with a short pause an
 })
 
 test('many slots move in several transfers', () => {
-  const scene = new Scene().owning(Array.from({ length: 2 * MAX_TAKEN_SLOTS + 5 }, (_, slot) => slot))
+  const scene = new Scene().owning(Array.from({ length: 2 * TRANSFER_BATCH_SLOTS + 5 }, (_, slot) => slot))
   scene.leave()
-  scene.clock.advance(300)
-  const byTerm = [...scene.b.table.primariesByTerm().values()].map(({ size }) => size)
-  assert.equal(byTerm, [MAX_TAKEN_SLOTS, MAX_TAKEN_SLOTS, 5])
+  const taken = new Set<number>()
+  for (let ms = 0; ms < 300; ms++) {
+    scene.clock.advance(1)
+    taken.add(scene.b.table.primaries)
+  }
+  assert.equal([...taken].slice(-3), [TRANSFER_BATCH_SLOTS, 2 * TRANSFER_BATCH_SLOTS, 2 * TRANSFER_BATCH_SLOTS + 5])
+  assert.is(scene.b.table.primariesByTerm().size, 1, 'the batches share their term')
 })
 
 test('the target is importing until it reads the transfer record or the offer expires', () => {
