@@ -67,7 +67,9 @@ export function decodeTerm(reader: ByteReader): Term {
   const name = reader.text()
   const term: Term = name === '' ? own : { ...own, from: { name, generation: reader.u48() } }
   // Two members that transfer slots in the same millisecond can create equal terms.
-  const known = recent.get(ms)?.find((other) => sameTerm(other, term) && other.from?.name === term.from?.name)
+  const hasSameSource = ({ from }: Term): boolean =>
+    from?.name === term.from?.name && from?.generation === term.from?.generation
+  const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))
   if (known !== undefined) return known
   remember(term)
   return term

@@ -107,6 +107,8 @@ test('a repeated term is the same object, and another one is not', () => {
     { ...own, generation: 2 },
     { ...own, hasQuorum: false },
     { ...own, name: 'jackdaw-2' },
+    { ...own, from: { name: 'jackdaw-0', generation: 1 } },
+    { ...own, from: { name: 'jackdaw-0', generation: 2 } },
   ])
     assert.equal(read(other), other)
   // After many other terms, it is decoded again.
