@@ -147,7 +147,7 @@ export class HybridClock {
   }
 
   #advance(): void {
-    const ms = this.stampMs()
+    const ms = this.settled ? this.stampMs() : 0
     if (ms > this.#ms) {
       this.#ms = ms
       this.#counter = 0

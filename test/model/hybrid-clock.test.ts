@@ -126,6 +126,7 @@ test('the wrong clock of a member that has not settled leaves no trace', () => {
   const { hybrid } = started()
   hybrid.settled = false
   assert.equal(hybrid.current(), ZERO_STAMP)
+  hybrid.next()
   hybrid.follow(EPOCH_MS - 3_600_000)
   hybrid.settled = true
   assert.equal(hybrid.next(), { ms: EPOCH_MS - 3_600_000, counter: 0 })
