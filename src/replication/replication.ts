@@ -132,6 +132,8 @@ export class Replication {
       isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
         this.#ownersChanged = true
+        // The new term may be one of a process that has ended, or an earlier one of this member.
+        this.#failover.markDirty()
         this.#routesSoon()
       },
       publicationChanged: (primaries) => {

@@ -44,6 +44,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [10026, 'a minority built a value from a missing key, and that won against a write just after the cut'],
   [30582, 'the rule for another prefix made a leased fill newer than a deletion'],
   [40777, 'a majority lease lapsed during a scale-up, between the lock and the commit of a transaction'],
+  [831773, 'a member learned an earlier term of its own, and began no failover until its view changed'],
   [40898, 'a drop frame raised the watermark of a replica, which then discarded the only copy'],
 ])
 
