@@ -60,8 +60,12 @@ async function measurePhases(members: NetworkedMembers, keys: number): Promise<s
   const [direct, line] = [await lineTo(members, primary), await lineTo(members, other)]
   const withScripts = (isDone: () => Promise<boolean>): Promise<void> => runScripts(line, isDone)
   try {
-    await phase(`load with \`MSET\` of ${KEYS_PER_MSET} keys`, async () => {
-      await load(direct, keys)
+    await phase(`first \`MSET\` of ${KEYS_PER_MSET} keys, before its code is compiled`, async () => {
+      await load(direct, 0, KEYS_PER_MSET)
+      await pause(ASK_AGAIN_MS)
+    })
+    await phase('load of the other keys in the same way', async () => {
+      await load(direct, KEYS_PER_MSET, keys)
       await members.settled(GIVE_UP_MS)
     })
     await phase('comparison of copies', () => pause(COMPARISON_MS))
@@ -104,8 +108,8 @@ async function haveAllKeys(members: NetworkedMembers, keys: number): Promise<boo
   return true
 }
 
-async function load(line: RawClient, keys: number): Promise<void> {
-  for (let from = 0; from < keys; from += KEYS_PER_MSET) {
+async function load(line: RawClient, first: number, end: number): Promise<void> {
+  for (let from = first; from < end; from += KEYS_PER_MSET) {
     const pairs = Array.from({ length: KEYS_PER_MSET }, (_, i) => [`job:${from + i}`, VALUE])
     const reply = String(await line.ask('MSET', ...pairs.flat()))
     if (reply !== '+OK\r\n') throw new Error(`MSET: ${reply}`)
