@@ -114,7 +114,7 @@ export class ServiceLabel {
       })
   }
 
-  /** A member that is cut off declares the others dead one by one, so its own view is not enough. */
+  /** An isolated member declares the others dead one by one, so its own view is not enough. */
   #confirm(death: Member, done: (isConfirmed: boolean) => void): void {
     const others = this.#alive()
     let missing = Math.floor(this.#parts.size() / 2)

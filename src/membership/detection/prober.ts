@@ -81,8 +81,8 @@ export class Prober {
   }
 
   /**
-   * Starts a probe of `target`, unless such a one is running. `urgent`: tries all ways at once, because
-   * there is evidence that the member is gone.
+   * Starts a probe of `target`, unless such a one is running. `urgent`: tries all ways at once,
+   * because there is evidence that the member is gone.
    */
   probe(target: MemberRecord, urgent: boolean): void {
     for (const running of this.#probes.values())
