@@ -161,6 +161,9 @@ export class Timeline {
   agreed(): void {
     // The copies of a process that has left do not count.
     if ([...this.#cluster.instances.values()].some((instance) => this.hasEnded(instance))) return
+    // A member that counts on a process that has ended may still give up a spare copy for it.
+    const running = [...this.#cluster.instances.values()]
+    if (this.ends.some(({ instance }) => running.some((by) => isBelieved(by, instance)))) return
     // A copy that waits for its merge may have writes that no other one has.
     if (this.#divided.size > 0) return
     this.#agreedMs.push(this.#cluster.clock.now())
