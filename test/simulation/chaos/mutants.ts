@@ -38,7 +38,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
           'if (known !== null && !this.#isOurs(known) && !this.#context.view().isLeaving(known.name) && !members.isGone(known.name, known.generation)) {',
       },
     ],
-    seed: 28,
+    seed: 9,
   },
   'stream-without-generation': {
     consequence: 'a restarted container is taken for its earlier process, and keeps its streams and terms',
@@ -168,7 +168,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'done(deletable)',
       },
     ],
-    seed: 32,
+    seed: 19,
   },
   'merge-taken-for-mirror': {
     consequence:
@@ -243,7 +243,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return ',
       },
     ],
-    seed: 74,
+    seed: 34,
   },
   'majority-lease-ignored': {
     consequence: 'with partition=refuse, a member that is cut off writes on while its successor does',
@@ -264,7 +264,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 123,
+    seed: 164,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
@@ -323,7 +323,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (lease === null || !this.#isLive(lease) || lease.writer !== this.#name())',
       },
     ],
-    seed: 187,
+    seed: 16,
   },
   'leases-never-end': {
     consequence: 'nobody computes a value whose lease holder has died, and late holders store theirs',
@@ -481,12 +481,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'death-not-confirmed': {
     consequence: 'a minority takes the pods of the majority out of the Service',
     rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],
-    seed: 2,
+    seed: 5,
   },
   'label-not-restored': {
     consequence: 'a member that was declared dead stays outside the Service',
     rewrites: [{ file: 'node/service-label.ts', find: "member.state === 'alive' && pod.lacksLabel", replace: 'false' }],
-    seed: 2,
+    seed: 6,
   },
   'replica-of-any-age': {
     consequence: 'a replica whose stream stalls answers reads with data that is older than their limit',
