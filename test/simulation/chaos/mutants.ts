@@ -443,7 +443,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 39,
+    seed: 535,
   },
   'silent-replica-not-replaced': {
     consequence: 'a broken link and a crash undo all writes since the link broke',
