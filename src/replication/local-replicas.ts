@@ -48,7 +48,7 @@ export interface LocalReplicaParts {
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
   readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onEvicted' | 'onPurged' | 'discardBelowWatermark'>
-  readonly evictedKeys: Pick<EvictedKeys, 'add'>
+  readonly evictedKeys: Pick<EvictedKeys, 'add' | 'mayBeReplaced'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
 }
 
@@ -311,16 +311,18 @@ export class LocalReplicas implements ReceiverEvents {
       return 'stale'
     // If this primary has removed the expired entry, it must not report its end again.
     const isOver = table.isPrimary(slot) && !entry.needsTombstone && entry.isExpired(hybrid.physicalMs())
-    const outcome = kind === SnapshotKind.Mirror || isOver ? this.#applyMirrored(entry, slot) : this.apply(entry, slot)
+    const isReplaced = kind === SnapshotKind.Merge && this.#parts.evictedKeys.mayBeReplaced(entry, slot)
+    const mayBeRemoved = kind === SnapshotKind.Mirror || isOver || isReplaced
+    const outcome = mayBeRemoved ? this.#applyUnlessRemoved(entry, slot) : this.apply(entry, slot)
     if (isLate) this.#noteLate(slot, outcome)
     return outcome
   }
 
   /**
-   * Applies an entry of a copy that was in sync with this member. If it is missing here, this
+   * Applies an entry that this member has had, or has replaced. If its key is missing here, this
    * member has removed it, and the replicas remove it as well.
    */
-  #applyMirrored(entry: Entry, slot: number): ApplyResult {
+  #applyUnlessRemoved(entry: Entry, slot: number): ApplyResult {
     const { hybrid, store, table } = this.#context
     const isNewer = compareStamps(entry, hybrid.current()) > 0
     if (isNewer || store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot))

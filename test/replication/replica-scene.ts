@@ -67,7 +67,7 @@ export class Scene {
       onPurged: () => false,
       discardBelowWatermark: () => 0,
     }
-    const evictedKeys = { add: () => {} }
+    const evictedKeys = { add: () => {}, mayBeReplaced: () => false }
     const rules = { invalidate: () => {} }
     this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys, rules })
     this.copyMerge = new CopyMerge(context, {

@@ -77,6 +77,16 @@ function check({ nodes, few, write, fill, steps = FILLERS, beforeMerge }: Scene)
   run.close()
 }
 
+/** Evicts the key if the member has it in this role. */
+function evict({ node }: Instance, name: string, role: 'primary' | 'replica'): void {
+  const { replication, store } = node.internals
+  const [key, entry] = [Buffer.from(name), new Entry()]
+  if (replication.isPrimary(slotOf(key)) !== (role === 'primary') || !store.peek(key, 0, key.length, entry)) return
+  const evicted = entry.copy()
+  store.drop(key, 0, key.length, evicted)
+  replication.onEntryDropped(evicted, slotOf(key), true)
+}
+
 const replace = (i: number): Operation => setOf(`changed-${i}`, 'new')
 /** The fillers expire before the merge, so the majority evicts nothing by itself. */
 const fillWithValues = (i: number): Operation => setOf(`filler-${i}`, FILL, { expiry: ExpiryMode.In, expiryMs: 20_000 })
@@ -124,21 +134,35 @@ test('a value does not return to a primary that has evicted its replacement as a
   run.clock.advance(20_000)
   each(run, crashing, KEYS, replace)
   run.clock.advance(1000)
-  for (const { node } of others) {
-    const { replication, store } = node.internals
-    for (let i = 0; i < KEYS; i++) {
-      const [key, entry] = [Buffer.from(`changed-${i}`), new Entry()]
-      if (replication.isPrimary(slotOf(key)) || !store.peek(key, 0, key.length, entry)) continue
-      const evicted = entry.copy()
-      store.drop(key, 0, key.length, evicted)
-      replication.onEntryDropped(evicted, slotOf(key), true)
-    }
-  }
+  for (let i = 0; i < KEYS; i++) for (const other of others) evict(other, `changed-${i}`, 'replica')
   run.kill(crashing.name)
   run.clock.advance(10_000)
   run.network.joinAll()
   run.clock.advance(30_000)
   assert.not(each(run, others[0], KEYS, (i) => getOf(`changed-${i}`)).includes('old'))
+  run.close()
+})
+
+test('a value does not return if its replacement is evicted while the merge is on its way', () => {
+  const run = cluster({ nodes: 3, seed: 1, network: { minDelayMs: 40, maxDelayMs: 50 } })
+  run.startAll()
+  run.untilAgreed()
+  const [outside, ...majority] = [...run.instances.values()] as [Instance, Instance, Instance]
+  for (const { host } of majority) {
+    run.network.cut(host, outside.host)
+    run.network.cut(outside.host, host)
+  }
+  run.clock.advance(20_000)
+  each(run, outside, KEYS, (i) => setOf(`changed-${i}`, 'old'))
+  run.clock.advance(1000)
+  each(run, majority[0], KEYS, replace)
+  run.network.joinAll()
+  for (let i = 0; i < KEYS; i++) {
+    for (const member of majority) evict(member, `changed-${i}`, 'primary')
+    run.clock.advance(30)
+  }
+  run.clock.advance(30_000)
+  assert.not(each(run, outside, KEYS, (i) => getOf(`changed-${i}`)).includes('old'))
   run.close()
 })
 

@@ -7,7 +7,8 @@
  * while a write may be unknown to some copy, its eviction sets a bit in a Bloom filter of the slot,
  * on the primary and its replicas. After the merge, the new owner gets the filter and the highest
  * time of these writes. It evicts the matching entries that were created until then. A false
- * positive costs a miss.
+ * positive costs a miss. The owner also tests the entries of a merge against its own filter: the
+ * sender has discarded entries below the watermark, but the owner may have evicted more since.
  *
  * The filters are cleared when no member can have anything left to merge.
  */
@@ -84,6 +85,12 @@ export class EvictedKeys {
     this.#filters[at] = (this.#filters[at] as number) | (1 << (bit & 7))
     this.#raise(slot, entry.ms)
     if (this.#context.view().quorum() !== 'most') this.#inMinority.add(slot)
+  }
+
+  /** Whether a write that was evicted here may have replaced the entry. */
+  mayBeReplaced(entry: Entry, slot: number): boolean {
+    const ms = this.#latestMs.get(slot)
+    return ms !== undefined && matches(this.#filterOf(slot), ms, entry)
   }
 
   /** Another member has taken over the slot. It has seen the writes before `contactMs`. */
@@ -163,7 +170,7 @@ export class EvictedKeys {
   #evict(slot: number, ms: number, filter: Uint8Array): void {
     const { discards, replicaDropped, watermarks } = this.#context
     const bits = Buffer.from(filter)
-    const isReplaced = (entry: Entry): boolean => !entry.tombstone && creationMs(entry) <= ms && has(bits, bitOf(entry))
+    const isReplaced = (entry: Entry): boolean => matches(bits, ms, entry)
     discards.begin(slot, isReplaced, (entry) => {
       replicaDropped(entry)
       this.#merges.onEntryDropped(entry, slot, true)
@@ -191,7 +198,10 @@ export class EvictedKeys {
   }
 }
 
-function has(filter: Uint8Array, bit: number): boolean {
+/** Whether the entry is a value that was created until `ms`, and the filter has its key. */
+function matches(filter: Uint8Array, ms: number, entry: Entry): boolean {
+  if (entry.tombstone || creationMs(entry) > ms) return false
+  const bit = bitOf(entry)
   return ((filter[bit >> 3] as number) & (1 << (bit & 7))) !== 0
 }
 

@@ -153,6 +153,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'evicted-keys.test.ts',
     test: 'a value does not stay if the minority has evicted its replacement',
   },
+  'merge-overtaken-by-eviction': {
+    consequence: 'a replaced value returns if its replacement is evicted while a merge is on its way',
+    rewrites: [{ file: 'replication/local-replicas.ts', find: ' || isOver || isReplaced', replace: ' || isOver' }],
+    file: 'evicted-keys.test.ts',
+    test: 'a value does not return if its replacement is evicted while the merge is on its way',
+  },
   'unassigned-copy-deleted-early': {
     consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',
     rewrites: [
