@@ -183,7 +183,8 @@ export class OwnershipWatch {
 
   #counts(instance: Instance, other: Instance): boolean {
     const member = instance.node.internals.membership.member(other.name)
-    return member?.generation === other.node.internals.membership.self().generation && member.state !== 'left'
+    if (member?.generation !== other.node.internals.membership.self().generation) return false
+    return member.state !== 'left' && !member.meta.decommissioned
   }
 
   #seesAlive(instance: Instance, name: string): boolean {
