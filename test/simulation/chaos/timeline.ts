@@ -125,13 +125,12 @@ export class Timeline {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (instance.node.internals.store.slotEntries(slot) === 0) continue
       const digest = digestOf(instance, slot)
-      if (others.every((other) => digestOf(other, slot) !== digest)) soleCopies.add(slot)
+      if (others.every((other) => !offersCopies(other) || digestOf(other, slot) !== digest)) soleCopies.add(slot)
     }
     if (left !== undefined) return { ...left, atMs, soleCopies }
     const end = {
       instance,
       atMs,
-
       members: others.length + 1,
       unrecoveredMs,
       soleCopies,
@@ -304,6 +303,11 @@ function isSettled({ clock, node }: Instance, slot: number, term: Term | null): 
 function ownsSlots({ node }: Instance): boolean {
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (node.internals.replication.isPrimary(slot)) return true
   return false
+}
+
+/** What a process has read from its volume is of no use before it has joined. */
+export function offersCopies({ node }: Instance): boolean {
+  return node.internals.membership.joined
 }
 
 function digestOf({ node }: Instance, slot: number): string {

@@ -10,7 +10,7 @@ import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
-import { type End, type Span, seconds, type Timeline } from '../timeline.ts'
+import { type End, offersCopies, type Span, seconds, type Timeline } from '../timeline.ts'
 import type { Verdict } from '../verdict.ts'
 import { type Command, type Content, contentOf, type KeyType, originOf } from './commands.ts'
 
@@ -176,7 +176,7 @@ export class History {
   }
 
   ended(end: End): void {
-    const others = this.#timeline.othersOf(end.instance)
+    const others = this.#timeline.othersOf(end.instance).filter(offersCopies)
     for (const history of this.keys.values()) {
       const ended = end.soleCopies.has(history.slot) ? this.#storedAt(end.instance, history) : null
       if (ended === null) continue
