@@ -74,7 +74,9 @@ export class Failover {
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /** Slots without an owner. */
   #withoutOwner = new SlotSet()
-  /** Those of them that need a failover now. */
+  /** Those of them that have never had one, as far as this member knows. */
+  #withoutTerm = new SlotSet()
+  /** Those without an owner that need a failover now. */
   #unownedSlots = new SlotSet()
   #round: Round | null = null
   /** Since when this member has seen less than half of the members, in ms of the clock. */
@@ -197,6 +199,9 @@ export class Failover {
       if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
     }
     for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
+    // The news of a first owner begins the wait again: that member may be back in a moment.
+    for (const slot of this.#withoutTerm.removeAll(table.unowned)) this.#unownedSinceMs[slot] = -1
+    this.#withoutTerm = table.unowned.copy()
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
     this.#withoutOwner = without
     this.#unownedSlots = unownedSlots
