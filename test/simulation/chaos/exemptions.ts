@@ -157,7 +157,9 @@ export class Exemptions {
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
     const [first, second] = this.#timeline.disturbances(since)
     const isOnePause = first?.kind === 'pause' && second === undefined && !this.#timeline.lackedCopies(since)
-    if (isOnePause && first.members > 2 && isConfirmed(change)) return null
+    // A crashed member still counts, so the others may have been no majority.
+    const hadMajority = change.write?.term?.hasQuorum !== false
+    if (isOnePause && first.members > 2 && hadMajority && isConfirmed(change)) return null
     return this.#timeline.isDivided(history.slot, seen) ? 'divided' : null
   }
 
