@@ -131,7 +131,9 @@ export class OwnershipTransfer {
       }
     })
     for (const slot of moved) this.#replicas.release(slot)
-    this.#streams.transferred(moved, clock.now())
+    // A late confirmation through a third member says nothing about the writes since the transfer.
+    const transfer = this.#pendingTransfers.find((pending) => sameTerm(pending.term, term))
+    this.#streams.transferred(moved, transfer?.sentMs ?? clock.now())
     this.transferredTotal += moved.size
   }
 
