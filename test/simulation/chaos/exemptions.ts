@@ -272,7 +272,11 @@ export class Exemptions {
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    return null
+    // The second member had evicted the change, and has lost the record of that with its volume.
+    const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
+    const isForgotten = this.#timeline.hasLostVolume && this.#wasEvicted(history.key, since)
+    const isSecond = ({ atMs, unrecoveredMs }: End): boolean => unrecoveredMs >= since.fromMs && atMs <= since.toMs
+    return isForgotten && this.#timeline.ends.some(isSecond) ? 'two failures' : null
   }
 
   /** The key is missing, because the change, or a write that has beaten it, was discarded. */
