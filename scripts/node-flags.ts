@@ -13,3 +13,10 @@
  * marking the heap for garbage that a minor collection is about to free.
  */
 export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc', '--heap-growing-percent=100']
+
+/**
+ * Variables for the allocator of glibc, which `Dockerfile` repeats. By default, it raises the size
+ * from which it maps memory to that of the largest freed block. The segments of the store then come
+ * from its heap, and do not go back to the system when they are released.
+ */
+export const MALLOC_VARIABLES: readonly string[] = ['MALLOC_MMAP_THRESHOLD_=2097152', 'MALLOC_TRIM_THRESHOLD_=16777216']

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { NODE_FLAGS } from '../../scripts/node-flags.ts'
+import { MALLOC_VARIABLES, NODE_FLAGS } from '../../scripts/node-flags.ts'
 
 const test = suite('Node.js flags')
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
@@ -18,6 +18,10 @@ test('npm start and the image use the flags of node-flags.ts', () => {
     assert.ok(scripts['start']?.split(' ').includes(flag), `npm start has no ${flag}`)
     assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
+})
+
+test('the image sets the variables for the allocator', () => {
+  for (const variable of MALLOC_VARIABLES) assert.ok(read('Dockerfile').includes(variable), variable)
 })
 
 test.run()

@@ -130,6 +130,7 @@ export class Segments {
 
   /** Releases all segments. */
   reset(): void {
+    for (const buffer of this.#buffers) garbage.discard(buffer)
     this.words.length = 1
     this.bytes.length = 1
     this.#own.length = 1
