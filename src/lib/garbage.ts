@@ -79,6 +79,11 @@ export class GarbageLimit {
     if (this.#heap !== null) this.#limit(this.#heap)
   }
 
+  /** Collects the whole heap now, for memory that `measure` does not see. */
+  collect(): void {
+    this.#heap?.collect('major')
+  }
+
   /** Nothing may use the buffer or any view of it after the running code has returned. */
   discard(buffer: ArrayBufferLike): void {
     if (this.#heap === null) return

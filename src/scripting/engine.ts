@@ -13,6 +13,7 @@ import { garbage } from '../lib/garbage.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
 import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput, ScriptStopped, TOO_LONG } from './instance.ts'
 import {
+  COLLECTED_BYTES,
   MAX_IDLE_BYTES,
   MAX_IDLE_INSTANCE_BYTES,
   MAX_RUN_MS,
@@ -52,6 +53,8 @@ export class ScriptEngine {
   readonly #started: string[] = []
   /** By how much the instances of these scripts have grown. */
   #sharedBytes = 0
+  /** The memory that instances have got since the last collection. */
+  #allocatedBytes = 0
   /** Scripts that begin when others end. */
   readonly #queue: { readonly user: string; readonly begin: () => void }[] = []
   /** Loaded for the first script. */
@@ -75,7 +78,9 @@ export class ScriptEngine {
       },
       isDue,
       pause: () => Promise.resolve(),
-      grown: (bytes) => garbage.report(bytes),
+      grown: (bytes) => {
+        this.#allocatedBytes += bytes
+      },
       log: (level, message) => options.log(level, message, this.#user),
     }
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
@@ -165,8 +170,8 @@ export class ScriptEngine {
       grown: (bytes) => {
         grownBytes += bytes
         this.#sharedBytes += bytes
+        this.#allocatedBytes += bytes
         if (this.#sharedBytes > MAX_SHARED_BYTES) throw new ScriptStopped(NO_SHARED_MEMORY)
-        garbage.report(bytes)
       },
       log: (level, message) => this.#options.log(level, message, input.user),
     }
@@ -185,6 +190,10 @@ export class ScriptEngine {
   }
 
   #take(user: string): LuaInstance {
+    if (this.#allocatedBytes >= COLLECTED_BYTES) {
+      this.#allocatedBytes = 0
+      garbage.collect()
+    }
     const idle = this.#idle
     for (let i = idle.length - 1; i >= 0; i--) {
       const instance = idle[i] as LuaInstance
@@ -196,7 +205,7 @@ export class ScriptEngine {
     }
     this.#module ??= new WebAssembly.Module(LUA_WASM)
     const instance = new LuaInstance(this.#module, user, this.#version, this.newSeed())
-    garbage.report(instance.memoryBytes)
+    this.#allocatedBytes += instance.memoryBytes
     return instance
   }
 

@@ -30,3 +30,8 @@ export const MAX_STARTED_SCRIPTS = 32
 export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
 /** For the idle instances of all users. Lower: more scripts have to wait for a new instance. */
 export const MAX_IDLE_BYTES = 32 * 1024 * 1024
+/**
+ * Only a collection of the whole heap frees an instance, and V8 hardly counts its memory. So the
+ * next script starts one after instances have got this much. Lower: more pauses.
+ */
+export const COLLECTED_BYTES = 32 * 1024 * 1024
