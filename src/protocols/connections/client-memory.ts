@@ -3,9 +3,9 @@
  *
  * 1. Unread responses stop the execution of a connection's requests, never the reading of its
  *    input.
- * 2. Waiting input and unread output count towards a limit for each connection and a limit for all.
- *    If a limit is exceeded, the largest connection is closed, with a counter and a log line. Redis
- *    7 calls this client eviction (`maxmemory-clients`).
+ * 2. Waiting input, unread output and state such as subscriptions count towards a limit for each
+ *    connection and a limit for all. If a limit is exceeded, the largest connection is closed, with
+ *    a counter and a log line. Redis 7 calls this client eviction (`maxmemory-clients`).
  * 3. Reading pauses only while a connection waits for this member, which continues without the
  *    client. The oldest unfinished request always continues.
  *
@@ -74,6 +74,7 @@ export class ClientMemory {
   #watching: Timer | null = null
   inputBytes = 0
   outputBytes = 0
+  #stateBytes = 0
   /** Connections closed because of a limit. */
   evictedTotal = 0
   /** Gets the requests of a closed connection that `collect` has not returned. */
@@ -107,17 +108,18 @@ export class ClientMemory {
    * Called by accounts when their size has changed. O(1), plus O(accounts) for each connection that
    * must be closed.
    */
-  changed(account: ClientAccount, inputDelta: number, outputDelta: number): void {
+  changed(account: ClientAccount, inputDelta: number, outputDelta: number, stateDelta: number): void {
+    this.#stateBytes += stateDelta
     this.inputBytes += inputDelta
     this.outputBytes += outputDelta
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
-    if (inputDelta + outputDelta <= 0) return
+    if (inputDelta + outputDelta + stateDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
     if (account.bytes > connectionBytes) this.#evict(account, `this connection uses more than ${connectionBytes} bytes`)
-    while (this.inputBytes + this.outputBytes > totalBytes) {
+    while (this.inputBytes + this.outputBytes + this.#stateBytes > totalBytes) {
       this.#evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
     }
     if (inputDelta > 0 && this.inputBytes > totalBytes * PAUSE_SHARE) this.#pause(account)
@@ -163,9 +165,12 @@ export class ClientMemory {
   }
 
   #evict(account: ClientAccount, reason: string): void {
-    const { client, inputBytes, outputBytes } = account
+    const { client, inputBytes, outputBytes, stateBytes } = account
     this.evictedTotal++
-    this.#logger.warn({ client: client.description, inputBytes, outputBytes }, `closing a client: ${reason}`)
+    this.#logger.warn(
+      { client: client.description, inputBytes, outputBytes, stateBytes },
+      `closing a client: ${reason}`,
+    )
     account.update(0, 0)
     client.evict(reason)
   }
@@ -187,6 +192,8 @@ export class ClientAccount {
   inputBytes = 0
   /** Responses and messages that the client has not read. */
   outputBytes = 0
+  /** Subscriptions and watched keys. */
+  stateBytes = 0
   /** The connection was paused before, so it is not paused again until its input is used up. */
   admitted = false
   #collectedRequests = 0
@@ -198,7 +205,7 @@ export class ClientAccount {
   }
 
   get bytes(): number {
-    return this.inputBytes + this.outputBytes
+    return this.inputBytes + this.outputBytes + this.stateBytes
   }
 
   get newRequests(): number {
@@ -221,12 +228,14 @@ export class ClientAccount {
   }
 
   /** Reports the memory that the connection uses. This call may close the connection. */
-  update(inputBytes: number, outputBytes: number): void {
+  update(inputBytes: number, outputBytes: number, stateBytes: number = 0): void {
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes
-    if (inputDelta === 0 && outputDelta === 0) return
+    const stateDelta = stateBytes - this.stateBytes
+    if (inputDelta === 0 && outputDelta === 0 && stateDelta === 0) return
+    this.stateBytes = stateBytes
     this.inputBytes = inputBytes
     this.outputBytes = outputBytes
-    this.#memory.changed(this, inputDelta, outputDelta)
+    this.#memory.changed(this, inputDelta, outputDelta, stateDelta)
   }
 }

@@ -13,12 +13,14 @@ import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
 import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
 import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
+import { unsubscribeAll } from './commands/server/pubsub.ts'
 import type { WaitEnd } from './execute/blocked-command.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
@@ -524,7 +526,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed') this.#account.close()
     else {
       const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
-      this.#account.update(inputBytes, this.#unsentBytes + this.#dispatcher.heldReplyBytes)
+      this.#account.update(
+        inputBytes,
+        this.#unsentBytes + this.#dispatcher.heldReplyBytes,
+        this.#state === 'open' ? this.session.heldBytes : 0,
+      )
     }
   }
 
@@ -602,6 +608,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #closeIfDone(): void {
     if (!this.#dispatcher.idle || this.ended) return
     if (this.#state === 'ending') {
+      // The client may keep the connection open, and the arguments would keep their input.
+      this.source.args.reset(NO_BYTES)
       this.session.answering = null
       this.reply().error(this.#finalError)
       this.end()
@@ -671,12 +679,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /** The client no longer counts as a subscriber, even if it keeps its side open. */
   #stopMessages(): void {
-    const { pubsub, trace, tracking } = this.#context.server
+    const { trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)
     tracking.turnOff(this.session)
-    for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)
-    for (const channel of this.session.shardChannels) pubsub.unsubscribe(channel, this, 'shard')
-    for (const pattern of this.session.patterns) pubsub.unsubscribePattern(pattern, this)
+    unsubscribeAll(this.session)
+    this.session.watches = []
   }
 }
 

@@ -89,7 +89,7 @@ test('a connection over its own limit is closed, even if the total is below its 
   account.update(21, 30)
   assert.equal([evicted, memory.evictedTotal, memory.inputBytes], [['resp 10.0.0.7:1'], 1, 0])
   assert.equal(lines, [
-    '{"client":"resp 10.0.0.7:1","inputBytes":21,"outputBytes":30} closing a client: this connection uses more than 50 bytes',
+    '{"client":"resp 10.0.0.7:1","inputBytes":21,"outputBytes":30,"stateBytes":0} closing a client: this connection uses more than 50 bytes',
   ])
 })
 
@@ -228,6 +228,27 @@ test('RESP: commands queued by MULTI count, and are released after the transacti
     /\*1\r\n\+OK\r\n$/,
   )
 })
+
+for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
+  test(`RESP: the names of ${command} count for as long as they are held`, async () => {
+    const memory = clientMemory({ totalBytes: LIMIT })
+    const server = respClient({ cache: localCache().cache, clientMemory: memory })
+    open.push(server)
+    const port = await server.listen('127.0.0.1', 0)
+    const request = `${command} ${Array.from({ length: 8000 }, (_, i) => `n${i}`).join(' ')}\r\n`
+    const hold = async (end: string): Promise<Client> => {
+      const client = new Client(port)
+      client.socket.write(`${request}${end}PING last\r\n`)
+      await until(() => client.closed || client.received.includes('last'), 'the responses')
+      return client
+    }
+    const clients = [await hold('RESET\r\n'), await hold(''), await hold('')]
+    assert.is(memory.evictedTotal, 0)
+    clients.push(await hold(''))
+    assert.is(memory.evictedTotal, 1)
+    for (const { socket } of clients) socket.destroy()
+  })
+}
 
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })

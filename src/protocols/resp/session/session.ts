@@ -23,6 +23,9 @@ import { describeRefusal, type ErrorSource } from './refusals.ts'
 import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
 
+/** The memory for a subscription, a tracked prefix or a watched key, without its text. */
+const NAME_BYTES = 400
+
 /** A watched key and its version at the time of WATCH. */
 export interface Watch {
   /** The stored key, which includes the database. */
@@ -259,7 +262,10 @@ export class Session implements Requester, ErrorCounter {
   /** The command whose reply is being written. `null` if the client has named no known one. */
   answering: { readonly name: string } | null = null
   commands = 0
-  watches: Watch[] = []
+  watches: readonly Watch[] = []
+  /** The lengths of the watched keys, and of the names of all subscriptions. */
+  #watchedBytes = 0
+  subscribedBytes = 0
   /**
    * Slots that this client has written to since its first WAIT; `null` before, because most clients
    * never send WAIT.
@@ -403,6 +409,19 @@ export class Session implements Requester, ErrorCounter {
       reply.integer(seconds)
       reply.nil()
     })
+  }
+
+  watch(watches: readonly Watch[]): void {
+    if (this.watches.length === 0) this.#watchedBytes = 0
+    for (const { key } of watches) this.#watchedBytes += key.length
+    this.watches = [...this.watches, ...watches]
+  }
+
+  /** The memory of subscriptions, tracked prefixes and watched keys. O(1). */
+  get heldBytes(): number {
+    const names = this.subscriptions + this.watches.length + (this.tracking?.prefixes.size ?? 0)
+    if (names === 0) return 0
+    return names * NAME_BYTES + this.subscribedBytes + (this.watches.length === 0 ? 0 : this.#watchedBytes)
   }
 
   get subscriptions(): number {

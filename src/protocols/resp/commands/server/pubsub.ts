@@ -258,13 +258,13 @@ export function unsubscribeAll(session: Session): void {
     for (const name of kind.names(session)) kind.remove(session, name)
     kind.names(session).clear()
   }
+  session.subscribedBytes = 0
 }
 
 function subscribe(call: Call, word: string, kind: Kind): void {
   const { args, session, cache } = call
   for (let i = 1; i < args.count; i++) kind.check(args, i, cache.limits)
-  let bytes = 0
-  for (const { names } of KINDS) for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
+  let bytes = session.subscribedBytes + session.subscriptions * NAME_OVERHEAD_BYTES
   for (let i = 1; i < args.count; i++) bytes += args.length(i) + NAME_OVERHEAD_BYTES
   if (bytes > MAX_NAME_BYTES)
     throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
@@ -275,6 +275,7 @@ function subscribe(call: Call, word: string, kind: Kind): void {
     if (!names.has(name)) {
       names.add(name)
       kind.add(session, name)
+      session.subscribedBytes += name.length
     }
     confirmations.push([name, countOf(session, kind)])
   }
@@ -290,7 +291,10 @@ function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): 
   const leaving = args.count > 1 ? [] : [...names]
   for (let i = 1; i < args.count; i++) leaving.push(args.text(i, 'latin1'))
   for (const name of leaving) {
-    if (names.delete(name)) kind.remove(session, name)
+    if (names.delete(name)) {
+      kind.remove(session, name)
+      session.subscribedBytes -= name.length
+    }
     confirm(reply, session, word, Buffer.from(name, 'latin1'), countOf(session, kind))
   }
   if (leaving.length === 0) confirm(reply, session, word, null, countOf(session, kind))

@@ -16,6 +16,8 @@ import { errorText } from '../outcome-reply.ts'
 
 /** Limit for the watched keys of one client. */
 const MAX_WATCHES = 10_000
+/** Requests of one WATCH that wait for other members. Each takes about a KiB. */
+const WATCHES_IN_FLIGHT = 128
 const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
 
 export const TRANSACTION_COMMANDS: readonly CommandRow[] = [
@@ -122,26 +124,33 @@ function watch(call: Call): void {
     if (failed !== null) {
       reply.error(errorText(failed, Op.Get))
     } else {
-      session.watches.push(...watches)
+      session.watch(watches)
       reply.ok()
     }
     later?.finish()
   }
-  for (const key of keys) {
-    const operation = new Operation().reset(Op.Get).setKey(key)
-    operation.flags = Flag.NoValue | Flag.NoTouch | Flag.Watch
-    cache.execute(operation, (error, outcome) => {
-      if (outcome === null) failed ??= error
-      else
-        watches.push({
-          key: operation.keyBytes(),
-          ms: outcome.ms,
-          counter: outcome.counter,
-          writer: outcome.writer,
-        })
-      if (--missing === 0) finish()
-    })
+  let started = 0
+  let isStarting = false
+  const start = (): void => {
+    // A local key responds during the call.
+    if (isStarting) return
+    isStarting = true
+    while (started < keys.length && started - (keys.length - missing) < WATCHES_IN_FLIGHT) {
+      const operation = new Operation().reset(Op.Get).setKey(keys[started++] as Buffer)
+      operation.flags = Flag.NoValue | Flag.NoTouch | Flag.Watch
+      cache.execute(operation, (error, outcome) => {
+        if (outcome === null) failed ??= error
+        else
+          watches.push({ key: operation.keyBytes(), ms: outcome.ms, counter: outcome.counter, writer: outcome.writer })
+        // After a failure, the other keys would only wait for their own.
+        if (failed !== null) missing -= keys.splice(started).length
+        if (--missing === 0) finish()
+        else start()
+      })
+    }
+    isStarting = false
   }
+  start()
   if (keys.length === 0) finish()
   else if (missing > 0) later = call.later()
 }
