@@ -347,9 +347,9 @@ export class Operation extends Item {
 /** What an entry costs, and how it is used. */
 export interface Usage {
   readonly memoryBytes: number
-  /** Time since the last access. `null` if the eviction policy does not track it. */
-  readonly idleMs: number | null
-  /** The access counter of an LFU policy. `null` with other policies. */
+  /** Time since the last access. */
+  readonly idleMs: number
+  /** The number of reuses, 0 to 3. `null` if the eviction policy ignores them. */
   readonly frequency: number | null
 }
 

@@ -50,7 +50,7 @@ interface Explanation {
     readonly writtenMs: number
     readonly writer: string
     readonly version: string
-    readonly idleMs: number | null
+    readonly idleMs: number
   } | null
   readonly absence: { readonly text: string } | null
 }
@@ -98,7 +98,7 @@ async function explain({ client, terminal, json, operands }: Session<unknown>): 
     await terminal.write(
       `written ${new Date(value.writtenMs).toISOString()} by ${value.writer}\nversion ${value.version}\n`,
     )
-    if (value.idleMs !== null) await terminal.write(`last access ${Math.floor(value.idleMs / 1000)} s ago\n`)
+    await terminal.write(`last access ${Math.floor(value.idleMs / 1000)} s ago\n`)
   }
   const copies = replicas.map(({ name, inSync }) => (inSync ? name : `${name} (copying)`)).join(', ') || 'none'
   terminal.say(`slot ${slot}, primary ${primary ?? 'none'}, replicas ${copies}`)

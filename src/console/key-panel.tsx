@@ -304,8 +304,8 @@ export function Facts({ facts, heardMs, numbers }: FactsProps): JSX.Element {
           <div>
             <dt>Last access</dt>
             <dd>
-              {value.idleMs === null ? 'not recorded' : `${span(value.idleMs + nowMs - heardMs)} ago`}
-              <small>{value.idleMs === null ? 'the eviction policy counts accesses' : 'read or write'}</small>
+              {span(value.idleMs + nowMs - heardMs)} ago
+              <small>read or write</small>
             </dd>
           </div>
           <div>

@@ -18,6 +18,7 @@ import { compareEntries } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
+import { MAX_SKEW_MS } from '../model/hybrid-clock.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { EventCode } from '../model/key-event.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
@@ -31,7 +32,7 @@ import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } fr
 import type { ApplyResult } from './core/slot-store.ts'
 import { Role } from './core/slot-table.ts'
 import type { PurgeWatermarksBySlot } from './core/watermark-table.ts'
-import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS, READ_HINT_INTERVAL } from './options.ts'
+import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS } from './options.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
 import type { Replicas } from './replicas/replicas.ts'
@@ -223,11 +224,9 @@ export class LocalReplicas implements ReceiverEvents {
     if (!isSame || table.needsMerge(slot)) return
     if (this.#found.isLive(hybrid.physicalMs())) this.#parts.watermarks.onEvicted(entry, slot)
     replicaDropped(this.#found)
-    store.drop(key, keyStart, keyEnd, entry)
-  }
-
-  touched({ key, keyStart, keyEnd }: Entry): void {
-    this.#context.store.touch(key, keyStart, keyEnd, this.#context.hybrid.physicalMs(), READ_HINT_INTERVAL)
+    // The entry may have expired by the clock of the primary.
+    const isEvicted = this.#found.isLive(hybrid.physicalMs() + MAX_SKEW_MS)
+    store.drop(key, keyStart, keyEnd, entry, isEvicted ? hybrid.physicalMs() : undefined)
   }
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {

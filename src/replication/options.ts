@@ -90,10 +90,6 @@ export const REFRESH_MS = 50
  * for transfers on a slow network.
  */
 export const IN_SYNC_MS = 1000
-/** Reads per read hint that the primary sends. Lower: better eviction, more traffic. */
-export const READ_HINT_INTERVAL = 32
-/** Read hints that wait for a message. Further hints are dropped. */
-export const MAX_READ_HINT_BYTES = 16 * 1024
 
 // Snapshots
 

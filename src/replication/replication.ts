@@ -43,7 +43,6 @@ import {
   QUIET_REVIEW_MS,
   QUIET_TICK_MS,
   QUORUM_TERM_AFTER_MS,
-  READ_HINT_INTERVAL,
   RETRY_MS,
   REVIEW_MS,
   SNAPSHOT_TURN_MS,
@@ -202,11 +201,8 @@ export class Replication {
     this.#fence = new Fence(context, replicas, this.#failover)
     this.#lease = new MajorityLease(context)
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
-    const { calls, store } = options
+    const { calls } = options
     // Replicas serve reads too, if a client accepts stale values.
-    store.sampleReads(READ_HINT_INTERVAL, (entry, slot) => {
-      if (this.#table.isPrimary(slot)) this.#replicas.writeReadHint(entry, slot)
-    })
     calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
     calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) => {
       const offered = decodeSlotSet(body)

@@ -31,7 +31,16 @@ export const TOMBSTONE_SHARE = 0.05
  * Number of random entries of which the most evictable one is removed, at most 8. Higher: closer to
  * the exact order, and slower.
  */
-export const EVICTION_SAMPLES = 6
+export const EVICTION_SAMPLES = 8
+/**
+ * The rank of an entry is its age to this power, divided by its hit density. Higher: closer to LRU.
+ * Lower: fewer misses with stable traffic, but more than with LRU when the working set moves.
+ */
+export const AGE_EXPONENT = 0.7
+/** Accesses that are closer than this part of the age of the last victims are one use. */
+export const BURST_SHARE = 0.05
+/** The part of the memory limit for the reuses of evicted keys, at two bytes each. */
+export const GHOST_SHARE = 1 / 512
 /**
  * The memory has at least this many segments, within these sizes. Higher number: a small store
  * grows in smaller steps, and more values need a segment of their own.
@@ -44,6 +53,17 @@ export const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
  * removals.
  */
 export const REMOVED_SHARE = 1 / 1024
+
+// Advice on size.
+
+/** The evicted keys that are sampled for each further memory of the same size. */
+export const ADVICE_KEYS = 500
+/**
+ * Earlier reads lose half of their weight after so many sampled misses, and after at least this
+ * time. Higher: less noise, but the advice follows a change of the traffic later.
+ */
+export const ADVICE_MISSES = 1000
+export const ADVICE_PERIOD_MS = 300_000
 
 // Background work.
 

@@ -30,14 +30,16 @@ import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
+import type { MissProjection } from '../model/miss-projection.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { LARGE_SLOT_ENTRIES, slotOf } from '../model/slot.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { DATABASES, LEASES } from '../model/stored-key.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
-import { EvictionRanking } from './eviction/eviction-policy.ts'
+import { EvictionRanking, idleMsOf } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'
+import { SizeAdvisor } from './eviction/size-advisor.ts'
 import { Sweeper } from './eviction/sweeper.ts'
 import { BatchLookup } from './indexes/batch-lookup.ts'
 import { FIXED_BYTES, Indexes } from './indexes/indexes.ts'
@@ -50,6 +52,7 @@ import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
   EXPECTED_FROM_BYTES,
+  GHOST_SHARE,
   GROWTH_BYTES_PER_STEP,
   KEPT_SHARE,
   MAX_KEPT_BYTES,
@@ -97,9 +100,9 @@ export class SlabStore implements Store {
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
   readonly missing: MissingKeys = new MissingKeys((key) => this.#indexes.hashOf(key, 0, key.length))
-  readonly #random: Random
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
+  readonly #advisor = new SizeAdvisor()
   readonly #evictor: Evictor
   readonly #finder: BatchLookup
   readonly #search: KeySearch
@@ -121,15 +124,13 @@ export class SlabStore implements Store {
   readonly #agedMs: (nowMs: number, ageMs: number) => number
   readonly #leadMs: () => number
   readonly #reservedBytes: number
+  readonly #ghostBytes: number
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
   #maxMemoryBytes: number
   #isOverdrawing = false
   /** Invalidates `EntryHandle`s. */
   #revision = 0
-  /** Counts down to the next sample. Infinite without a listener. */
-  #usesToSample = Number.POSITIVE_INFINITY
-  #sampled: (entry: Entry, slot: number) => void = () => {}
   /** The slot and the hash at which `dropSlot` continues. */
   #droppedSlot = -1
   #droppedTo = 0
@@ -137,8 +138,9 @@ export class SlabStore implements Store {
   /** `random` provides the key of the hash function and the samples. */
   constructor(options: StoreOptions, random: Random) {
     const { maxMemoryBytes } = options
-    this.#random = random
     this.#onTagInvalidated = options.onTagInvalidated
+    this.#ghostBytes = Math.floor(maxMemoryBytes * GHOST_SHARE)
+    this.#eviction = new EvictionRanking(options.evictionPolicy, this.#ghostBytes)
     this.#reservedBytes = options.reservedBytes ?? 0
     this.#onInvalidated = options.onInvalidated
     this.#tombstoneMs = options.tombstoneMs
@@ -146,17 +148,23 @@ export class SlabStore implements Store {
     this.#leadMs = options.leadMs ?? (() => 0)
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(
-      arenaBytesFor(maxMemoryBytes - this.#reservedBytes),
+      arenaBytesFor(maxMemoryBytes - this.#reservedBytes - this.#ghostBytes),
       segmentBytesFor(maxMemoryBytes),
       options.tombstoneMs,
       random,
     )
-    this.#eviction = new EvictionRanking(options.evictionPolicy, random)
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
       if (reason === 'evicted') this.log?.dropped(entry)
       options.onDrop?.(entry, slot, reason)
     }
-    this.#evictor = new Evictor(this.#indexes, { ...options, onDrop }, this.#eviction, random, this.#removeHidden)
+    this.#evictor = new Evictor(
+      this.#indexes,
+      { ...options, onDrop },
+      this.#eviction,
+      this.#advisor,
+      random,
+      this.#removeHidden,
+    )
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
@@ -192,39 +200,28 @@ export class SlabStore implements Store {
   ): boolean {
     const { tables } = this.#indexes
     const known = handle !== undefined && handle.revision === this.#revision
-    const address = known ? handle.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
-    if (this.#read(address, slot, nowMs, into)) return true
-    this.misses.note(key, start, end)
+    const hash = known ? handle.hash : this.#indexes.hashOf(key, start, end)
+    if (this.#read(known ? handle.address : tables.find(slot, hash, key, start, end), nowMs, into)) return true
+    this.#noteMiss(key, start, end, hash, nowMs)
     return false
   }
 
+  #noteMiss(key: Buffer, start: number, end: number, hash: number, nowMs: number): void {
+    const advisor = this.#advisor
+    this.misses.note(key, start, end)
+    advisor.misses++
+    if (advisor.isSampled(hash)) advisor.onMiss(hash, this.#indexes.rules.latestMs(key, start, end), nowMs)
+  }
+
   /** Returns a visible entry in `into`, and counts the access. */
-  #read(address: number, slot: number, nowMs: number, into: Entry): boolean {
+  #read(address: number, nowMs: number, into: Entry): boolean {
     if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
     const { records } = this.#indexes
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
-    if (--this.#usesToSample === 0) this.#sampled(into, slot)
     this.hits.note(into.key, into.keyStart, into.keyEnd)
+    this.#advisor.hits++
     return true
-  }
-
-  touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void {
-    const address = this.#find(key, start, end)
-    if (address === 0) return
-    const { records } = this.#indexes
-    records.setLastAccess(address, this.#eviction.onReadHint(records.lastAccessOf(address), nowMs, uses))
-  }
-
-  sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void {
-    // Random intervals, because every n-th read of a repeated sequence would always have the same
-    // keys.
-    const sample = (): number => 1 + Math.floor(this.#random.next() * (2 * every - 1))
-    this.#usesToSample = sample()
-    this.#sampled = (entry, slot) => {
-      this.#usesToSample = sample()
-      listener(entry, slot)
-    }
   }
 
   peek(
@@ -249,8 +246,8 @@ export class SlabStore implements Store {
   }
 
   getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
-    if (this.#read(this.#addressAt(batch, i), batch.slot[i] as number, nowMs, into)) return true
-    this.misses.note(batch.buffer, batch.keyStart[i] as number, batch.keyEnd[i] as number)
+    if (this.#read(this.#addressAt(batch, i), nowMs, into)) return true
+    this.#noteMiss(batch.buffer, batch.keyStart[i] as number, batch.keyEnd[i] as number, batch.hash[i] as number, nowMs)
     return false
   }
 
@@ -300,7 +297,8 @@ export class SlabStore implements Store {
     // A value that was changed in place is not copied.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)
-    const mark = old === 0 ? this.#eviction.onInsert(nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
+    const mark =
+      old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
     if (old !== 0 && this.#indexes.overwriteInPlace(old, source, slot)) {
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
@@ -317,15 +315,16 @@ export class SlabStore implements Store {
     const applied =
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
+      this.#advisor.onWritten(hash)
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
       return 'applied'
     }
     writers.release(writer)
     this.#clearIfEmpty()
-    return this.unit.admission === 'admitted' && !this.#isOverdrawing
-      ? this.#overdraw(source, nowMs, slot, delta)
-      : 'full'
+    if (this.unit.admission === 'admitted' && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta)
+    if (old === 0) this.#evictor.remember(source, hash, mark, nowMs)
+    return 'full'
   }
 
   /** Commands can come faster than the sweeps make room, so each one does its part of that work. */
@@ -373,7 +372,7 @@ export class SlabStore implements Store {
     return hasRoom
   }
 
-  drop(key: Buffer, start: number, end: number, version: Version): boolean {
+  drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean {
     const address = this.#find(key, start, end)
     if (
       address === 0 ||
@@ -381,11 +380,17 @@ export class SlabStore implements Store {
     )
       return false
     this.#revision++
+    const { records } = this.#indexes
+    records.readInto(address, this.#scanned)
     // On disk, a tombstone protects its key until a checkpoint does.
-    if (this.log !== null && !this.#indexes.records.isTombstone(address)) {
-      this.#indexes.records.readInto(address, this.#scanned)
-      this.log.dropped(this.#scanned)
-    }
+    if (!this.#scanned.tombstone) this.log?.dropped(this.#scanned)
+    if (evictedMs !== undefined)
+      this.#evictor.remember(
+        this.#scanned,
+        this.#indexes.hashOf(key, start, end),
+        records.lastAccessOf(address),
+        evictedMs,
+      )
     this.#remove(address)
     this.#clearIfEmpty()
     return true
@@ -458,8 +463,8 @@ export class SlabStore implements Store {
     const mark = records.lastAccessOf(address)
     return {
       bytes: this.#indexes.bytesOf(address),
-      idleMs: this.#eviction.idleMs(mark, nowMs),
-      frequency: this.#eviction.frequency(mark, nowMs),
+      idleMs: idleMsOf(mark, nowMs),
+      frequency: this.#eviction.frequency(mark),
     }
   }
 
@@ -494,6 +499,7 @@ export class SlabStore implements Store {
 
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
+    this.#advisor.tick(nowMs)
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
@@ -562,12 +568,12 @@ export class SlabStore implements Store {
 
   setMaxMemory(bytes: number): void {
     this.#maxMemoryBytes = bytes
-    this.#indexes.arena.setLimit(arenaBytesFor(bytes - this.#reservedBytes))
+    this.#indexes.arena.setLimit(arenaBytesFor(bytes - this.#reservedBytes - this.#ghostBytes))
   }
 
   stats(): StoreStats {
     const { arena, live, expiring, tombstones } = this.#indexes
-    const allocatedBytes = this.#indexes.bytes + this.#reservedBytes
+    const allocatedBytes = this.#indexes.bytes + this.#reservedBytes + (this.#eviction.hasGhosts ? this.#ghostBytes : 0)
     return {
       entries: live.inDatabase.reduce((sum, count) => sum + count),
       tombstones: tombstones.size,
@@ -582,6 +588,10 @@ export class SlabStore implements Store {
       evictedTotal: this.#evictor.evictedTotal,
       expiredTotal: this.#evictor.expiredTotal,
     }
+  }
+
+  projection(nowMs: number): MissProjection {
+    return this.#advisor.projection(nowMs)
   }
 
   /** Looks the key up again if the store has changed. */

@@ -17,6 +17,7 @@ import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
+import type { MissProjection } from '../model/miss-projection.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
@@ -44,10 +45,11 @@ export type ApplyOutcome = 'applied' | 'same' | 'stale' | 'full'
 export type RandomKeyOutcome = 'found' | 'none' | 'unfinished'
 
 /**
- * The names of Redis: which entries may be evicted (all, or those that expire), and which of them
- * first (least recently used, least frequently used, or next to expire).
+ * As in Redis: which entries may be evicted (all, or those that expire), and which of them first
+ * (`eviction/eviction-policy.ts`).
  */
 export const EVICTION_POLICIES = [
+  'allkeys-lhd',
   'allkeys-lru',
   'allkeys-lfu',
   'volatile-lru',
@@ -129,14 +131,9 @@ export interface SlotDigest {
 export interface EntryInfo {
   /** Memory including its part of the indexes. */
   readonly bytes: number
-  /**
-   * Time since the last access in ms, exact to 8 ms. `null` if the policy counts accesses.
-   */
-  readonly idleMs: number | null
-  /**
-   * The logarithmic access counter, 0 to 255, minus one for each minute without access. `null`
-   * unless the policy counts accesses.
-   */
+  /** Time since the last access in ms, exact to 8 ms. */
+  readonly idleMs: number
+  /** The number of reuses, 0 to 3. `null` if the policy ignores them. */
   readonly frequency: number | null
 }
 
@@ -165,15 +162,6 @@ export interface Store {
   /** The keys for which `get` and `getAt` have returned true, and false. */
   readonly hits: KeySampler
   readonly misses: KeySampler
-
-  /** Counts `uses` accesses of an entry that happened at its primary. O(uses). */
-  touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
-
-  /**
-   * Calls `listener` for about one of `every` successful reads, chosen at random. The entry is
-   * valid during the call.
-   */
-  sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void
 
   /**
    * Returns whatever is stored for a key, including tombstones and expired entries. Does not count
@@ -226,9 +214,10 @@ export interface Store {
 
   /**
    * Removes the entry if it has exactly this version, without a tombstone. Used when the primary
-   * has removed it. O(1).
+   * has removed it. With `evictedMs`, it counts as evicted at this time, for the policy and for
+   * `projection`. O(1).
    */
-  drop(key: Buffer, start: number, end: number, version: Version): boolean
+  drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
   /**
    * Visits live entries in ascending byte order of their keys until `visit` returns false or
@@ -343,7 +332,6 @@ export interface Store {
 
   endLoad(): void
 
-  /** Changes the eviction policy. The access values of the old one are replaced over time. */
   setEvictionPolicy(policy: EvictionPolicy): void
 
   /** Changes the memory limit. After a lower one, `sweep` evicts entries and releases memory. */
@@ -353,4 +341,7 @@ export interface Store {
   log: StoreLog | null
 
   stats(): StoreStats
+
+  /** The recent misses of `get` and `getAt`, and those with more memory. O(1). */
+  projection(nowMs: number): MissProjection
 }

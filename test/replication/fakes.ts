@@ -188,10 +188,6 @@ export class Recorder implements ReceiverEvents {
     this.events.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
   }
 
-  touched(read: Entry): void {
-    this.events.push(`touched ${read.keyBytes().toString('latin1')}`)
-  }
-
   follow(_session: ReplicationReceiver, under: Term, slots: SlotSet, fresh: boolean): void {
     this.events.push(`follow ${describeTerm(under)}: ${[...slots]}${fresh ? ' fresh' : ''}`)
   }

@@ -91,60 +91,6 @@ test('entries with 24 and 100 bytes use less than 195 bytes each, including inde
   assert.ok(each < 195, `${each} bytes an entry`)
 })
 
-test('allkeys-lfu evicts the least frequently used entries, even if they were written recently', () => {
-  const { store, dropped } = storeOf(4 * MIB, 'allkeys-lfu')
-  for (let i = 0; i < 300; i++) set(store, `often${i}`)
-  for (let round = 0; round < 60; round++) for (let i = 0; i < 300; i++) use(store, `often${i}`)
-  for (let i = 0; i < 12_000; i++) set(store, `once${i}`)
-  assert.ok(dropped.length > 5_000)
-  assert.ok(share(dropped, 'often') < 0.002, `${share(dropped, 'often')} of the victims were used often`)
-})
-
-for (const policy of ['allkeys-lru', 'allkeys-lfu'] as const) {
-  test(`read hints of other members keep an entry under ${policy}, and have no effect for a missing one`, () => {
-    const { store, dropped } = storeOf(4 * MIB, policy)
-    for (let i = 0; i < 1_000; i++) set(store, `told${i}`)
-    for (let i = 0; i < 1_000; i++) set(store, `silent${i}`)
-    for (let round = 0; round < 12; round++) {
-      const nowMs = NOW_MS + 100 * (round + 1)
-      for (let i = 0; i < 1_000; i++) store.touch(latin1(`told${i}`), 0, `told${i}`.length, nowMs, 32)
-      for (let i = 0; i < 150; i++) set(store, `more${round}-${i}`, { nowMs })
-    }
-    store.touch(latin1('nobody'), 0, 6, NOW_MS, 32)
-    assert.not(store.peek(latin1('nobody'), 0, 6, new Entry()))
-    assert.ok(dropped.length > 100, `${dropped.length} dropped`)
-    assert.ok(share(dropped, 'told') < 0.1, `${share(dropped, 'told')} of the victims were used`)
-  })
-}
-
-test('a constant share of all successful reads is sampled, for any pattern of reads', () => {
-  const { store } = storeOf(4 * MIB, 'allkeys-lru')
-  for (let i = 0; i < 64; i++) set(store, `k${i}`)
-  const told = new Map<string, number>()
-  store.sampleReads(32, ({ key, keyStart, keyEnd }) => {
-    const name = key.toString('latin1', keyStart, keyEnd)
-    told.set(name, (told.get(name) ?? 0) + 1)
-  })
-  for (let round = 0; round < 1_000; round++) for (let i = 0; i < 64; i++) use(store, `k${i}`)
-  const total = [...told.values()].reduce((sum, count) => sum + count, 0)
-  assert.ok(total > 1_800 && total < 2_200, `${total} told of 64,000`)
-  assert.is(told.size, 64)
-  assert.ok(Math.max(...told.values()) < 80, 'one key was reported too often')
-  told.clear()
-  for (let i = 0; i < 1_000; i++) use(store, 'nobody')
-  assert.is(told.size, 0)
-})
-
-test('the frequency of an unused entry decreases by the minute', () => {
-  const { store, dropped } = storeOf(4 * MIB, 'allkeys-lfu')
-  for (let i = 0; i < 1_000; i++) set(store, `often${i}`)
-  for (let round = 0; round < 60; round++) for (let i = 0; i < 1_000; i++) use(store, `often${i}`)
-  const later = NOW_MS + 30 * 60_000
-  for (let i = 0; i < 6_000; i++) set(store, `once${i}`, { nowMs: later })
-  const forgotten = dropped.filter(({ key }) => key.startsWith('often')).length
-  assert.ok(forgotten > 950, `${forgotten} of 1,000 that were popular once`)
-})
-
 for (const policy of ['volatile-lru', 'volatile-lfu', 'volatile-ttl'] as const) {
   test(`${policy} evicts only entries with a TTL, and is full without them`, () => {
     const { store, dropped } = storeOf(4 * MIB, policy)

@@ -128,7 +128,7 @@ export class Cluster {
         zone: this.#options.zones?.[this.platform.ordinalOf(name)] ?? '',
         replicas: this.#options.replicas ?? 1,
         maxMemoryBytes: 64 * 1024 * 1024,
-        evictionPolicy: 'allkeys-lru',
+        evictionPolicy: 'allkeys-lhd',
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },
         forwardTimeoutMs: 5000,
         partition: 'serve',

@@ -258,7 +258,7 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   if (usage !== null)
     writer
       .u32(usage.memoryBytes)
-      .f64(usage.idleMs ?? NOT_TRACKED)
+      .f64(usage.idleMs)
       .f64(usage.frequency ?? NOT_TRACKED)
   if (token !== null) encodeStamp(writer, token).text(token.writer)
   if (entry !== null) encodeEntry(writer, entry, true, false)
@@ -276,7 +276,7 @@ export function readOutcome(reader: ByteReader, into: Result = new Result()): Ou
   into.count = (bits & HAS_COUNT) !== 0 ? reader.u32() : 0
   into.usage =
     (bits & HAS_USAGE) !== 0
-      ? { memoryBytes: reader.u32(), idleMs: readTracked(reader), frequency: readTracked(reader) }
+      ? { memoryBytes: reader.u32(), idleMs: reader.f64(), frequency: readTracked(reader) }
       : null
   into.token = (bits & HAS_TOKEN) !== 0 ? { ms: reader.u48(), counter: reader.u16(), writer: reader.text() } : null
   into.entry = (bits & HAS_ENTRY) !== 0 ? decodeEntry(reader, new Entry()) : null

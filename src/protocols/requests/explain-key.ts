@@ -72,7 +72,7 @@ export function explainKey(
             ...value,
             tags: tagsOf(object.entry),
             memoryBytes: object.usage?.memoryBytes ?? 0,
-            idleMs: object.usage?.idleMs == null ? null : Math.round(object.usage.idleMs),
+            idleMs: object.usage?.idleMs ?? 0,
           },
         })
     })

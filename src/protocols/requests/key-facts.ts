@@ -56,8 +56,8 @@ export interface KeyExplanation {
     /** As in the `ETag` of HTTP. */
     readonly version: string
     readonly tags: readonly string[]
-    /** Time since the last access. `null` if the eviction policy counts accesses instead. */
-    readonly idleMs: number | null
+    /** Time since the last access. */
+    readonly idleMs: number
   } | null
   /** `null` if the key exists. */
   readonly absence: Absence | null

@@ -22,9 +22,7 @@ export interface SlotStore {
   lookUpBatch(batch: RequestBatch): void
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
-  touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
-  sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void
-  drop(key: Buffer, start: number, end: number, version: Version): boolean
+  drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
   slotEntries(slot: number): number
   slotDigest(slot: number): { readonly high: number; readonly low: number }

@@ -175,11 +175,6 @@ export class Replicas {
     for (let i = 0; i < replicas.length; i++) (replicas[i] as ReplicationSender).writeEntry(entry)
   }
 
-  /** Sends a read hint for an entry, so that replicas evict similar entries. */
-  writeReadHint(entry: Entry, slot: number): void {
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.touch(entry)
-  }
-
   /**
    * Writes a whole entry into the stream of a replica that lacks its previous version. Also if the
    * slot was transferred since: the replica may be its new owner.

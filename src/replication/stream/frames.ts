@@ -13,7 +13,6 @@ import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
 import { encodeTerm, type Term } from '../../placement/index.ts'
 import { encodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
-import { MAX_READ_HINT_BYTES } from '../options.ts'
 
 export const FrameType = {
   Entry: 1,
@@ -25,7 +24,6 @@ export const FrameType = {
   Transfer: 7,
   PurgeWatermarks: 8,
   Progress: 9,
-  ReadHint: 10,
   NoOp: 11,
   Changes: 12,
   Delta: 13,
@@ -92,7 +90,6 @@ const NO_ENTRY = new Entry()
 export class FrameWriter {
   /** The frames, after room for the header. */
   readonly #writer = new ByteWriter()
-  readonly #touches = new ByteWriter(1024)
   /** Apart from the other frames, so that these stay consecutive and are looked up together. */
   readonly #changes = new ByteWriter(1024)
   /** The position of the body of the last unit. */
@@ -104,15 +101,6 @@ export class FrameWriter {
 
   get bytes(): number {
     return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length
-  }
-
-  get hasTouches(): boolean {
-    return this.#touches.length > 0
-  }
-
-  /** Adds a read hint. It does not cause a message by itself. */
-  touch({ key, keyStart, keyEnd }: Entry): void {
-    if (this.#touches.length < MAX_READ_HINT_BYTES) this.#touches.u16(keyEnd - keyStart).raw(key, keyStart, keyEnd)
   }
 
   /** Adds a change for a member that observes this one. `null`: any key may have changed. */
@@ -216,10 +204,6 @@ export class FrameWriter {
 
   /** Returns the whole message and starts the next one. */
   finish(epoch: number, sequence: number, stamp: Stamp, progress: Progress, memory: MessagePool | null = null): Buffer {
-    if (this.hasTouches) {
-      this.#writer.u8(FrameType.ReadHint).block(this.#touches.view())
-      this.#touches.reset()
-    }
     if (this.#changes.length > 0) this.#writer.u8(FrameType.Changes).block(this.#changes.view())
     const at = this.#begin(FrameType.Progress)
     encodeProgress(this.#writer, progress)
@@ -236,7 +220,6 @@ export class FrameWriter {
 
   reset(): void {
     this.#writer.recycle()
-    this.#touches.reset()
     this.#changes.reset()
     this.#writer.claim(MESSAGE_HEADER_BYTES)
   }

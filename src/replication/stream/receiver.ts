@@ -53,8 +53,6 @@ export interface ReceiverEvents {
   /** Calls `apply`, which applies the frames of an atomic unit. */
   unit(apply: () => void): void
   dropped(entry: Entry, mayBeMissed: boolean): void
-  /** A client has read the entry at the primary. Only its key is set. */
-  touched(entry: Entry): void
   follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
@@ -325,13 +323,6 @@ export class ReplicationReceiver {
           const length = body.u16()
           const start = body.skip(length)
           this.#events.changed(body.buffer, start, start + length, event, body.text())
-        }
-        break
-      case FrameType.ReadHint:
-        while (body.remaining > 0) {
-          const length = body.u16()
-          const start = body.skip(length)
-          this.#events.touched(this.#entry.setKey(body.buffer, start, start + length))
         }
         break
       case FrameType.PurgeWatermarks:

@@ -426,11 +426,6 @@ export class ReplicationSender {
     this.#flushAtEndOfTurn()
   }
 
-  /** Adds a read hint to the next message or heartbeat. */
-  touch(entry: Entry): void {
-    if (this.isOpen) this.#frames.touch(entry)
-  }
-
   /** Sends the next message now, unless it has a part of a unit. */
   flush(): void {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
@@ -485,7 +480,7 @@ export class ReplicationSender {
    */
   sendHeartbeat(): void {
     const sentBefore = this.#sentSequence
-    if (!this.#closed && (this.#frames.bytes > 0 || this.#frames.hasTouches)) this.#finish()
+    if (!this.#closed && this.#frames.bytes > 0) this.#finish()
     const last = this.#nextSequence - 1
     // The last message says as much as a heartbeat.
     if (this.#sentSequence > sentBefore && this.#sentSequence === last) return

@@ -1,75 +1,76 @@
 /**
- * Eviction policy: what the store remembers of an entry's accesses, in 32 bits, and how evictable
- * that makes the entry.
+ * Eviction policy: what the store remembers of an entry's accesses, and how evictable that makes
+ * the entry.
  *
- * - `lru`: the time of the last access, exact to 8 ms. Redis has one second. This also orders the
- *   entries of a small and busy store.
- * - `lfu`: the 8-bit logarithmic counter of Redis (evict.c, "LFU implementation"). It grows more
- *   and more slowly, and decreases by one for each minute without access.
- * - `ttl`: the entry that expires first is evicted first. The last access is stored too.
+ * The mark of an entry has 32 bits: the time of its last access, exact to 8 ms, and its number of
+ * reuses, up to three. Redis has a clock of one second, which cannot order the entries of a small
+ * and busy store. All policies keep the same mark, so the policy can change at any time.
  *
- * The order is approximate: of a few random entries, the most evictable one is removed. The policy
- * can change at any time. The value of an entry is then misread, usually as one that was not
- * accessed for long, until the next access.
+ * - `lhd`: the entry with the lowest hit density is evicted first (`hit-density.ts`).
+ * - `lfu`: the same, under the name of Redis.
+ * - `lru`: the entry with the oldest access.
+ * - `ttl`: the entry that expires first.
+ *
+ * The order is approximate: of a few random entries, the most evictable one is removed.
  */
-import type { Random } from '../../lib/random.ts'
 import type { EvictionPolicy } from '../store.ts'
+import { GhostTable } from './ghost-table.ts'
+import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 
 /** Which live entries may be evicted. */
 export type EvictionScope = 'all' | 'volatile' | 'none'
 
-/** The unit of the last access. 32 bits tell 198 days apart. */
+/** The unit of the last access. Its 30 bits are right for an entry that is idle for 49 days. */
 const ACCESS_MS = 8
-const LFU_FIRST = 5
-const LFU_LOG_FACTOR = 10
-const LFU_MAX = 255
-const LFU_MINUTE_MS = 60_000
 
 export class EvictionRanking {
-  readonly #random: Random
+  readonly #density = new HitDensity()
+  readonly #ghosts: GhostTable
   scope: EvictionScope = 'none'
-  #order: 'lru' | 'lfu' | 'ttl' = 'lru'
+  #order: 'density' | 'lru' | 'ttl' = 'lru'
+  /** Until the first eviction, the ghost table is not read, and has no pages of memory. */
+  hasGhosts = false
 
-  constructor(policy: EvictionPolicy, random: Random) {
-    this.#random = random
+  constructor(policy: EvictionPolicy, ghostBytes: number) {
+    this.#ghosts = new GhostTable(ghostBytes)
     this.setPolicy(policy)
   }
 
   setPolicy(policy: EvictionPolicy): void {
     this.scope = policy === 'noeviction' ? 'none' : policy.startsWith('allkeys') ? 'all' : 'volatile'
-    this.#order = policy.endsWith('lfu') ? 'lfu' : policy.endsWith('ttl') ? 'ttl' : 'lru'
+    this.#order = /-(lhd|lfu)$/.test(policy) ? 'density' : policy.endsWith('ttl') ? 'ttl' : 'lru'
   }
 
-  /** The value for a new entry. Counts as an access. */
-  onInsert(nowMs: number): number {
-    if (this.#order === 'lfu') return lfuMark(minutesOf(nowMs), LFU_FIRST)
-    return accessTime(nowMs)
+  /** The mark of a new entry with this hash of its key. Counts as an access. */
+  onInsert(hash: number, nowMs: number): number {
+    return accessTime(nowMs) + (this.hasGhosts ? this.#ghosts.take(hash) : 0)
   }
 
-  /** The value for an entry after an access. */
+  /** The mark of an entry after an access. */
   onRead(mark: number, nowMs: number): number {
-    if (this.#order !== 'lfu') return accessTime(nowMs)
-    return lfuMark(minutesOf(nowMs), this.#counted(decayed(mark, nowMs)))
+    return accessTime(nowMs) + this.#density.onHit(reusesOf(mark), age(mark, nowMs))
   }
 
-  /** Like `onRead`, for an entry that was read `uses` times at its primary. */
-  onReadHint(mark: number, nowMs: number, uses: number): number {
-    if (this.#order !== 'lfu') return accessTime(nowMs)
-    let counter = decayed(mark, nowMs)
-    for (let i = 0; i < uses; i++) counter = this.#counted(counter)
-    return lfuMark(minutesOf(nowMs), counter)
+  /** The marks of the random entries for one eviction, and that of its victim. */
+  onChoice(samples: Uint32Array, victim: number, nowMs: number, entries: number): void {
+    if (this.#order !== 'density') return
+    for (let i = 0; i < samples.length; i++) {
+      const mark = samples[i] as number
+      this.#density.onSample(reusesOf(mark), age(mark, nowMs))
+    }
+    this.#density.onVictim(age(victim, nowMs), entries)
   }
 
-  #counted(counter: number): number {
-    const chance = 1 / (Math.max(0, counter - LFU_FIRST) * LFU_LOG_FACTOR + 1)
-    return counter < LFU_MAX && this.#random.next() < chance ? counter + 1 : counter
+  onEvicted(hash: number, mark: number): void {
+    if (this.#order !== 'density') return
+    this.hasGhosts = true
+    this.#ghosts.add(hash, reusesOf(mark))
   }
 
   /** A higher rank is evicted sooner. */
   evictionRank(mark: number, expiresAtMs: number, nowMs: number): number {
-    if (this.#order === 'ttl') return -expiresAtMs
-    if (this.#order === 'lfu') return LFU_MAX - decayed(mark, nowMs)
-    return age(mark, nowMs)
+    if (this.#order === 'density') return this.#density.rank(reusesOf(mark), age(mark, nowMs))
+    return this.#order === 'ttl' ? -expiresAtMs : age(mark, nowMs)
   }
 
   /**
@@ -77,38 +78,29 @@ export class EvictionRanking {
    * neighbour.
    */
   isCold(rank: number, ofVictims: number): boolean {
-    return this.#order === 'lru' ? rank >= ofVictims / 2 : rank >= ofVictims
+    return this.#order === 'ttl' ? rank >= ofVictims : rank >= ofVictims / 2
   }
 
-  /** Time since the last access in ms. `null` if the policy counts accesses instead. */
-  idleMs(mark: number, nowMs: number): number | null {
-    return this.#order === 'lfu' ? null : Math.max(0, age(mark, nowMs)) * ACCESS_MS
-  }
-
-  /** The access counter, 0 to 255. `null` if the policy stores the last access instead. */
-  frequency(mark: number, nowMs: number): number | null {
-    return this.#order === 'lfu' ? decayed(mark, nowMs) : null
+  /** The reuses of an entry. `null` if the policy ignores them. */
+  frequency(mark: number): number | null {
+    return this.#order === 'density' ? reusesOf(mark) : null
   }
 }
 
+function reusesOf(mark: number): number {
+  return mark & MAX_REUSES
+}
+
+/** The time since the last access, in ms. */
+export function idleMsOf(mark: number, nowMs: number): number {
+  return Math.max(0, age(mark, nowMs)) * ACCESS_MS
+}
+
 function accessTime(nowMs: number): number {
-  return (nowMs / ACCESS_MS) >>> 0
+  return ((nowMs / ACCESS_MS) << REUSE_BITS) >>> 0
 }
 
 /** In units of `ACCESS_MS`. Below 0 if the clock was set back. */
 function age(mark: number, nowMs: number): number {
-  return (accessTime(nowMs) - mark) | 0
-}
-
-function minutesOf(nowMs: number): number {
-  return Math.floor(nowMs / LFU_MINUTE_MS) & 0xffff
-}
-
-function lfuMark(minutes: number, counter: number): number {
-  return (minutes << 8) | counter
-}
-
-function decayed(mark: number, nowMs: number): number {
-  const idle = (minutesOf(nowMs) - (mark >>> 8)) & 0xffff
-  return Math.max(0, (mark & LFU_MAX) - idle)
+  return (accessTime(nowMs) - (mark & ~MAX_REUSES)) >> REUSE_BITS
 }

@@ -24,6 +24,7 @@
 
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
+import { creationMs } from '../../model/creation.ts'
 import { Entry } from '../../model/entry.ts'
 import { databaseOf, LEASES } from '../../model/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
@@ -33,6 +34,7 @@ import { UNIT_BYTES } from '../memory/segments.ts'
 import { EVICTION_SAMPLES, EXPECTED_MS, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
+import type { SizeAdvisor } from './size-advisor.ts'
 
 /** After this many samples without an evictable entry, the evictor searches in order. */
 const MAX_BLANKS = 64
@@ -48,12 +50,15 @@ const CATCH_UP_UNITS = 4096 / UNIT_BYTES
  * afterwards.
  */
 const CLEARED_TOGETHER = 16
+/** The average part of an entry in the hash table and the sorted indexes. */
+const INDEX_BYTES = 25
 const LARGE_UNITS = LARGE_BYTES / UNIT_BYTES
 
 export class Evictor {
   readonly #indexes: Indexes
   readonly #options: StoreOptions
   readonly #eviction: EvictionRanking
+  readonly #advisor: SizeAdvisor
   readonly #random: Random
   readonly #compactor: Compactor
   /** Removes the next few hidden entries, and returns their number. */
@@ -94,6 +99,7 @@ export class Evictor {
     indexes: Indexes,
     options: StoreOptions,
     eviction: EvictionRanking,
+    advisor: SizeAdvisor,
     random: Random,
     removeHidden: () => number,
   ) {
@@ -101,6 +107,7 @@ export class Evictor {
     this.#indexes = indexes
     this.#options = options
     this.#eviction = eviction
+    this.#advisor = advisor
     this.#random = random
     this.#compactor = new Compactor(indexes.arena, (from, to, type) => {
       indexes.move(from, to, type)
@@ -295,6 +302,7 @@ export class Evictor {
     this.#prepared = 0
     this.#expectedUnits = 0
     this.#compactor.reset()
+    this.#advisor.reset()
   }
 
   get #freeUnits(): number {
@@ -394,13 +402,26 @@ export class Evictor {
   /** Removes an entry and reports the reason. */
   drop(address: number, slot: number, reason: DropReason): void {
     const { arena, records } = this.#indexes
-    this.#indexes.remove(address)
+    const hash = this.#indexes.remove(address)
     records.readInto(address, this.#dropped)
-    if (reason === 'evicted') this.evictedTotal++
-    else if (reason === 'expired' && databaseOf(this.#dropped.key, this.#dropped.keyStart) !== LEASES)
+    if (reason === 'evicted') {
+      this.evictedTotal++
+      this.remember(this.#dropped, hash, records.lastAccessOf(address), this.#nowMs)
+    } else if (reason === 'expired' && databaseOf(this.#dropped.key, this.#dropped.keyStart) !== LEASES)
       this.expiredTotal++
     this.#options.onDrop?.(this.#dropped, slot, reason)
     arena.free(address)
+  }
+
+  /** There is no room for the entry, here or at its primary. */
+  remember(entry: Entry, hash: number, mark: number, nowMs: number): void {
+    if (!entry.isLive(nowMs)) return
+    const { arena, entries, records } = this.#indexes
+    this.#eviction.onEvicted(hash, mark)
+    if (!this.#advisor.onEvicted(hash, entries, nowMs)) return
+    const bytes = arena.chargeOf(records.unitsFor(entry)) * UNIT_BYTES + INDEX_BYTES
+    const key = { bytes, createdMs: Math.abs(creationMs(entry)), expiresAtMs: entry.expiresAtMs }
+    this.#advisor.add(hash, key, arena.limitUnits * UNIT_BYTES, nowMs)
   }
 
   #evict(address: number): void {
@@ -518,7 +539,9 @@ export class Evictor {
         best = address
         most = rank
       }
-      if (best !== 0) this.#learn(most)
+      if (best === 0) continue
+      this.#learn(most)
+      this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, entries)
     }
     if (best !== 0) return best
     if (!all) return volatile.earliest(this.pinned)

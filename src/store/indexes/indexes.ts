@@ -250,15 +250,17 @@ export class Indexes {
     return true
   }
 
-  /** Removes an entry from all indexes. The caller frees its block afterwards. */
-  remove(address: number): void {
+  /** Removes an entry from all indexes, and returns its hash. The caller frees its block. */
+  remove(address: number): number {
     const slot = this.slotOfEntry(address)
+    const hash = this.#hashOfEntry(address)
     if (this.#loading === null) {
       this.#forward.remove(address)
       this.#backward.remove(address)
     }
-    this.tables.remove(slot, this.#hashOfEntry(address), address)
+    this.tables.remove(slot, hash, address)
     this.unaccount(address, slot)
+    return hash
   }
 
   /** Replaces an entry by another one with the same key. Both records must be complete. */

@@ -123,7 +123,7 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
       length: u32,
       count: fc.oneof(fc.constant(0), u32),
       requirementMet: fc.boolean(),
-      usage: fc.option(fc.record({ memoryBytes: u32, idleMs: fc.option(u48), frequency: fc.option(u8) }, plain)),
+      usage: fc.option(fc.record({ memoryBytes: u32, idleMs: u48, frequency: fc.option(u8) }, plain)),
       token: fc.option(fc.record({ ms: stampMs, counter: u16, writer: names }, plain)),
       ms: stampMs,
       counter: u16,

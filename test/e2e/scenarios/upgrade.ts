@@ -36,7 +36,7 @@ export const upgradedValues: Scenario = {
           const startedAt = performance.now()
           await release.upgrade([
             'maxMemoryBytes=200MiB',
-            'options.evictionPolicy=allkeys-lfu',
+            'options.evictionPolicy=allkeys-lru',
             'podAnnotations.e2e=upgraded',
           ])
           note('seconds of helm upgrade with other values', ((performance.now() - startedAt) / 1000).toFixed(1))

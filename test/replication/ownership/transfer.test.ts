@@ -101,7 +101,6 @@ class Member {
       delta: () => -1,
       unit: (apply) => apply(),
       dropped: () => {},
-      touched: () => {},
       follow: (_session, under, slots) => {
         for (const slot of slots) {
           table.adopt(slot, under)

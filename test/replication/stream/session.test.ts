@@ -736,38 +736,4 @@ test('a replica that follows another primary confirms no write of the slot, star
   assert.is(session.otherPrimaryReports, 1)
 })
 
-test('read hints travel with the next message or heartbeat, and cause no message of their own', () => {
-  const session = new Session().connect()
-  session.clock.advance(ACKNOWLEDGED_MS)
-  session.sender.touch(entry('hot', '', 1))
-  session.clock.advance(50)
-  assert.equal(session.recorder.events, [])
-  session.sender.writeEntry(entry('k', 'v', 5))
-  session.sender.touch(entry('warm', '', 1))
-  session.clock.advance(ACKNOWLEDGED_MS)
-  assert.equal(session.recorder.events.splice(0), ['entry k=v @5-0-a', 'touched hot', 'touched warm'])
-  session.sender.touch(entry('hot', '', 1))
-  session.sender.sendHeartbeat()
-  session.clock.advance(ACKNOWLEDGED_MS)
-  assert.equal(session.recorder.events.splice(0), ['touched hot'])
-  assert.is(session.sender.backlogBytes, 0)
-})
-
-test('read hints are limited to one message, and are dropped while the replica is disconnected', () => {
-  const session = new Session().connect()
-  session.clock.advance(ACKNOWLEDGED_MS)
-  const long = entry('k'.repeat(1000), '', 1)
-  for (let i = 0; i < 1000; i++) session.sender.touch(long)
-  session.sender.sendHeartbeat()
-  session.clock.advance(ACKNOWLEDGED_MS)
-  assert.ok(session.recorder.events.length < 20, `${session.recorder.events.length} hints`)
-  session.disconnect()
-  session.recorder.events.length = 0
-  session.sender.touch(long)
-  session.sender.sendHeartbeat()
-  session.connect()
-  session.clock.advance(ACKNOWLEDGED_MS)
-  assert.equal(session.recorder.events, [])
-})
-
 test.run()

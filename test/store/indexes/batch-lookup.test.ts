@@ -8,7 +8,6 @@ import { SeededRandom } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { EntryHandle } from '../../../src/model/entry-handle.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../../../src/model/request-batch.ts'
-import { slotOf } from '../../../src/model/slot.ts'
 import { createStore, type Store } from '../../../src/store/index.ts'
 
 const test = suite('batch lookup')
@@ -122,23 +121,6 @@ test('a read in a batch counts as an access for eviction', () => {
     valuesAt(store, run)
   }
   assert.ok(frequency() > before)
-})
-
-test('reads in a batch are sampled like others, with key and slot', () => {
-  const store = filled()
-  const told: string[] = []
-  store.sampleReads(4, ({ key, keyStart, keyEnd }, slot) => {
-    const name = key.toString('latin1', keyStart, keyEnd)
-    assert.is(slot, slotOf(Buffer.from(name)))
-    told.push(name)
-  })
-  const run = reads(['key-1', 'key-2', 'absent', 'key-3'])
-  for (let i = 0; i < 400; i++) {
-    store.lookUpBatch(run)
-    assert.equal(valuesAt(store, run), ['value 1', 'value 2', null, 'value 3'])
-  }
-  assert.ok(told.length > 200 && told.length < 400, `${told.length} of 1,200`)
-  assert.equal([...new Set(told)].sort(), ['key-1', 'key-2', 'key-3'])
 })
 
 test.run()

@@ -118,7 +118,7 @@ const EXPLANATION_SCHEMA = {
         writer: { type: 'string' },
         version: { type: 'string' },
         tags: { type: 'array', items: { type: 'string' } },
-        idleMs: { type: ['integer', 'null'] },
+        idleMs: { type: 'integer' },
       },
     },
     absence: {

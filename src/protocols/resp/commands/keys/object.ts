@@ -10,7 +10,6 @@ import { type Entry, isCollection } from '../../../../model/entry.ts'
 import { ValueKind } from '../../../../model/item.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
-import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
 import { containerRow, helpRow, on, probes, SUBCOMMAND_KEY } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
@@ -26,10 +25,7 @@ const COMPACT_BYTES = 64
 const KEY_AT = 2
 const USAGE_OPTIONS_AT = 3
 
-const TAKES_TIME =
-  'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
-const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${TAKES_TIME}`
-const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${TAKES_TIME}`
+const NO_FREQUENCY = 'ERR An LFU maxmemory policy is not selected, access frequency not tracked.'
 
 const collection = new Collection()
 
@@ -43,12 +39,6 @@ function prepareUsage(args: Arguments, operation: Operation): void {
     if (!args.is(i, 'SAMPLES') || i + 1 === args.count || integerArgument(args, ++i) < 0)
       throw new ReplyError(SYNTAX_ERROR)
   }
-}
-
-/** Replies with one number about a key, or with `refusal` if the number is not tracked. */
-function replyFact(reply: ReplyWriter, fact: number | null, refusal: string): void {
-  if (fact === null) reply.error(refusal)
-  else reply.integer(fact)
 }
 
 function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
@@ -101,15 +91,18 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: probes(SUBCOMMAND_KEY),
     group: 'generic',
-    summary: 'Returns the access frequency of a key, on a logarithmic scale. Needs an LFU eviction policy.',
+    summary: 'Returns how often a key was used again, 0 to 3. Needs an `lhd` or `lfu` eviction policy.',
     since: '4.0.0',
     complexity: 'O(1)',
     syntax: 'key',
     action: {
       kind: 'one',
       prepare: describe,
-      writeReply: (reply, { usage }) =>
-        usage === null ? reply.nil() : replyFact(reply, usage.frequency, NO_FREQUENCY),
+      writeReply: (reply, { usage }) => {
+        if (usage === null) reply.nil()
+        else if (usage.frequency === null) reply.error(NO_FREQUENCY)
+        else reply.integer(usage.frequency)
+      },
     },
   },
   {
@@ -118,17 +111,14 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: probes(SUBCOMMAND_KEY),
     group: 'generic',
-    summary: 'Returns the seconds since the last access to a key. Needs an eviction policy other than LFU.',
+    summary: 'Returns the seconds since the last access to a key.',
     since: '2.2.3',
     complexity: 'O(1)',
     syntax: 'key',
     action: {
       kind: 'one',
       prepare: describe,
-      writeReply: (reply, { usage }) =>
-        usage === null
-          ? reply.nil()
-          : replyFact(reply, usage.idleMs === null ? null : Math.floor(usage.idleMs / 1000), NO_IDLE_TIME),
+      writeReply: (reply, { usage }) => (usage === null ? reply.nil() : reply.integer(Math.floor(usage.idleMs / 1000))),
     },
   },
   {
@@ -151,7 +141,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     'ENCODING <key>',
     '    Return the encoding that Redis would use for the value of <key>.',
     'FREQ <key>',
-    '    Return the access frequency of <key>, on a logarithmic scale.',
+    '    Return how often <key> was used again, 0 to 3.',
     'IDLETIME <key>',
     '    Return the seconds since the last access to <key>.',
     'REFCOUNT <key>',

@@ -1,0 +1,79 @@
+/**
+ * Hit density: the hits that an entry is likely to get for each unit of time that it stays. This is
+ * the idea of LHD (Beckmann, Chen and Cidon, "LHD: Improving Cache Hit Rate by Maximizing Hit
+ * Density", NSDI 2018).
+ *
+ * Entries are grouped into cells by their number of reuses and by their age, with two cells for
+ * each doubling. Eviction samples are random, so they show how much memory a cell occupies. Its
+ * density is its hits divided by its samples. Without measurements, the order is that of LRU.
+ *
+ * Unlike in LHD, the size of an entry does not count. That would evict large collections first.
+ */
+import { AGE_EXPONENT, BURST_SHARE } from '../options.ts'
+
+export const REUSE_BITS = 2
+export const MAX_REUSES: number = 2 ** REUSE_BITS - 1
+const AGES = 64
+const CELLS = (MAX_REUSES + 1) * AGES
+/** The ranks are computed again after this many victims, in about 20 µs. */
+const VICTIMS_PER_UPDATE = 256
+/** The density of a cell without hits, so that its rank is finite. */
+const MIN_DENSITY = 1e-4
+/** By the age of a cell. */
+const AGE_WEIGHTS = Float64Array.from({ length: AGES }, (_, step) => 2 ** ((AGE_EXPONENT * step) / 2))
+
+/** Ages are whole numbers below 2^30, in any unit. */
+export class HitDensity {
+  readonly #hits = new Float64Array(CELLS)
+  readonly #samples = new Float64Array(CELLS)
+  readonly #ranks = Float64Array.from({ length: CELLS }, (_, cell) => AGE_WEIGHTS[cell % AGES] as number)
+  /** The average age of the last victims. */
+  #victimAge = 0
+  #victims = 0
+
+  /** Counts a hit, and returns the new number of reuses. */
+  onHit(reuses: number, age: number): number {
+    // Hits without samples would make their cells look too dense.
+    if (this.#victimAge > 0) (this.#hits[cellOf(reuses, age)] as number)++
+    return reuses < MAX_REUSES && age >= BURST_SHARE * this.#victimAge ? reuses + 1 : reuses
+  }
+
+  onSample(reuses: number, age: number): void {
+    ;(this.#samples[cellOf(reuses, age)] as number)++
+  }
+
+  /** The counts lose half of their weight while a quarter of the `entries` are replaced. */
+  onVictim(age: number, entries: number): void {
+    this.#victimAge += (Math.max(1, age) - this.#victimAge) / 64
+    if (++this.#victims < VICTIMS_PER_UPDATE) return
+    this.#victims = 0
+    const decay = 0.5 ** ((4 * VICTIMS_PER_UPDATE) / entries)
+    for (let cell = 0; cell < CELLS; cell++) {
+      this.#ranks[cell] = (AGE_WEIGHTS[cell % AGES] as number) / (this.#bestDensityFrom(cell) + MIN_DENSITY)
+      ;(this.#hits[cell] as number) *= decay
+      ;(this.#samples[cell] as number) *= decay
+    }
+  }
+
+  /** Above 0. A higher rank is evicted sooner. */
+  rank(reuses: number, age: number): number {
+    return this.#ranks[cellOf(reuses, age)] as number
+  }
+
+  /** An entry is worth the best average that it can reach by getting older, as in a loop. */
+  #bestDensityFrom(cell: number): number {
+    let best = 0
+    for (let later = cell, hits = 0, samples = 1; later <= (cell | (AGES - 1)); later++) {
+      hits += this.#hits[later] as number
+      samples += this.#samples[later] as number
+      if (hits > best * samples) best = hits / samples
+    }
+    return best
+  }
+}
+
+function cellOf(reuses: number, age: number): number {
+  const time = Math.max(0, age) + 2
+  const log = 31 - Math.clz32(time)
+  return reuses * AGES + 2 * log - 2 + ((time >>> (log - 1)) & 1)
+}

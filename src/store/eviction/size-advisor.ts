@@ -1,0 +1,167 @@
+/**
+ * Size advisor: estimates the miss ratio that the store would have with more memory.
+ *
+ * A larger store would still have the entries that this one has evicted last. The advisor keeps
+ * those whose hash is below a threshold, about `ADVICE_KEYS` for each further memory of the same
+ * size, as in the spatial sampling of SHARDS (Waldspurger et al., FAST 2015). They pass through one
+ * queue for each size. A miss that finds its key in a queue would be a hit with that size, and
+ * stands for all misses of the keys that are not sampled.
+ *
+ * A hit is only counted. A miss, a new entry and an eviction cost one comparison, unless their key
+ * is in the sample.
+ */
+import { NEVER } from '../../model/entry.ts'
+import { MEMORY_FACTORS, type MissProjection } from '../../model/miss-projection.ts'
+import { ADVICE_KEYS, ADVICE_MISSES, ADVICE_PERIOD_MS } from '../options.ts'
+
+/** Expired keys are removed from the queues after this many sampled evictions. */
+const EVICTIONS_PER_CLEANUP = 128
+
+export interface EvictedKey {
+  /** With its part of the indexes. */
+  readonly bytes: number
+  /** In ms since 1970. */
+  readonly createdMs: number
+  readonly expiresAtMs: number
+}
+
+interface Queue {
+  /** Its size, as a multiple of the memory of the store. */
+  readonly length: number
+  /** By hash, the oldest first. */
+  readonly keys: Map<number, EvictedKey>
+  bytes: number
+  /** Misses of all keys, as estimated from the sample, that this size is the first to avoid. */
+  avoided: number
+}
+
+/** Hashes have 32 bits, without a sign. Times are in ms since 1970. */
+export class SizeAdvisor {
+  /** The reads of a window whose older part loses half of its weight with each period. */
+  hits = 0
+  misses = 0
+  #sinceMs: number | null = null
+  #periodMs = 0
+  readonly #queues: readonly Queue[] = MEMORY_FACTORS.map((factor, i) => ({
+    length: factor - (MEMORY_FACTORS[i - 1] ?? 1),
+    keys: new Map(),
+    bytes: 0,
+    avoided: 0,
+  }))
+  /** Keys with a lower hash are in the sample. 0 before the first eviction. */
+  #threshold = 0
+  /** The number of entries for which the threshold was chosen. */
+  #entries = 0
+  #evictions = 0
+  #evictedMs = Number.NEGATIVE_INFINITY
+  /** How often the evicted entries would have filled the store. */
+  #turnover = 0
+
+  /**
+   * A store with this many entries has no room for a live one. Returns whether to call `add` for
+   * it.
+   */
+  onEvicted(hash: number, entries: number, nowMs: number): boolean {
+    this.#evictedMs = nowMs
+    if (this.#threshold === 0 || entries > 2 * this.#entries || 2 * entries < this.#entries) this.#resample(entries)
+    return hash < this.#threshold
+  }
+
+  add(hash: number, key: EvictedKey, memoryBytes: number, nowMs: number): void {
+    this.onWritten(hash)
+    if (++this.#evictions % EVICTIONS_PER_CLEANUP === 0) this.#removeExpired(nowMs)
+    const sampledBytes = memoryBytes * this.#share
+    this.#turnover += key.bytes / sampledBytes
+    let arriving: [number, EvictedKey][] = [[hash, key]]
+    for (const queue of this.#queues) {
+      for (const [hash, key] of arriving) {
+        queue.keys.set(hash, key)
+        queue.bytes += key.bytes
+      }
+      arriving = []
+      // Many small entries must not make the sample large.
+      const mostKeys = 8 * ADVICE_KEYS * queue.length
+      for (const oldest of queue.keys) {
+        if (queue.bytes <= sampledBytes * queue.length && queue.keys.size <= mostKeys) break
+        remove(queue, oldest[0])
+        arriving.push(oldest)
+      }
+    }
+  }
+
+  /** The key has a new value or tombstone. */
+  onWritten(hash: number): void {
+    if (hash < this.#threshold) for (const queue of this.#queues) remove(queue, hash)
+  }
+
+  isSampled(hash: number): boolean {
+    return hash < this.#threshold
+  }
+
+  /** A sampled key is missing. Its entries that were created before `invalidatedMs` are invalid. */
+  onMiss(hash: number, invalidatedMs: number, nowMs: number): void {
+    for (const queue of this.#queues) {
+      const key = queue.keys.get(hash)
+      if (key !== undefined && !isExpired(key, nowMs) && key.createdMs >= invalidatedMs)
+        queue.avoided += 1 / this.#share
+    }
+  }
+
+  /** Must be called now and then. Begins a new period if the last one has had enough misses. */
+  tick(nowMs: number): void {
+    if (this.#sinceMs === null) this.#sinceMs = this.#periodMs = nowMs
+    if (this.misses * this.#share < 2 * ADVICE_MISSES || Math.abs(nowMs - this.#periodMs) < ADVICE_PERIOD_MS) return
+    this.#periodMs = nowMs
+    this.#sinceMs = (this.#sinceMs + nowMs) / 2
+    this.hits /= 2
+    this.misses /= 2
+    for (const queue of this.#queues) queue.avoided /= 2
+  }
+
+  /** The store was cleared. */
+  reset(): void {
+    this.#resample(0)
+    this.#threshold = 0
+    this.#evictedMs = Number.NEGATIVE_INFINITY
+  }
+
+  projection(nowMs: number): MissProjection {
+    const hasRoom = nowMs - this.#evictedMs >= ADVICE_PERIOD_MS
+    let { misses } = this
+    const projected = this.#queues.map(({ avoided }, i) => {
+      misses = Math.max(0, misses - avoided)
+      // Until then, the queues lack keys that an earlier process may have evicted.
+      return hasRoom || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
+    })
+    const forMs = Math.max(0, nowMs - (this.#sinceMs ?? nowMs))
+    return { reads: this.hits + this.misses, misses: this.misses, projected, forMs }
+  }
+
+  get #share(): number {
+    return this.#threshold === 0 ? 1 : this.#threshold / 2 ** 32
+  }
+
+  #resample(entries: number): void {
+    this.#entries = entries
+    this.#threshold = Math.ceil(2 ** 32 * Math.min(1, ADVICE_KEYS / entries))
+    this.#turnover = 0
+    for (const queue of this.#queues) {
+      queue.keys.clear()
+      queue.bytes = 0
+    }
+  }
+
+  #removeExpired(nowMs: number): void {
+    for (const queue of this.#queues)
+      for (const [hash, key] of queue.keys) if (isExpired(key, nowMs)) remove(queue, hash)
+  }
+}
+
+function isExpired({ expiresAtMs }: EvictedKey, nowMs: number): boolean {
+  return expiresAtMs !== NEVER && expiresAtMs <= nowMs
+}
+
+function remove(queue: Queue, hash: number): void {
+  queue.bytes -= queue.keys.get(hash)?.bytes ?? 0
+  queue.keys.delete(hash)
+}
