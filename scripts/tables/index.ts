@@ -103,7 +103,7 @@ function metrics(): string {
   }
   describeProcess(described, nothing)
   registerNodeMetrics(described, new SystemClock(), nothing)
-  registerMissMetrics(described, nothing)
+  registerMissMetrics(described, nothing, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const rows = described

@@ -1,7 +1,7 @@
 /** The command `top`: prints the report of TOP as tables, or as it is with `--json`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProtocolError } from '../client/index.ts'
-import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
+import { bytes, clock, milliseconds, percent, rate, tenths, whole } from '../lib/format.ts'
 import { listOf } from '../lib/words.ts'
 import type { Named, Prefix, Rates, TopReport } from '../observability/top/top-report.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
@@ -76,6 +76,7 @@ function tablesOf(report: TopReport): string[] {
       whole(row.keys),
       whole(row.keysWithoutTtl),
     ]),
+    adviceTable(report.advice),
     section(['LARGE KEY', 'SIZE', 'TTL', 'MEMBER'], report.largestKeys, (row) => [
       key(row),
       bytes(row.bytes),
@@ -104,6 +105,12 @@ function tablesOf(report: TopReport): string[] {
     refused('REFUSED COMMAND', false),
     refused('ROUTINE ERROR', true),
   ].filter((text) => text !== '')
+}
+
+function adviceTable(advice: TopReport['advice']): string {
+  if (advice === null) return ''
+  const rows = advice.sizes.map(({ factor, missRatio }) => [`${factor} times`, tenths(missRatio)])
+  return `${table([['MEMORY', 'MISSES'], ['now', tenths(advice.missRatio)], ...rows])}${advice.text}\n`
 }
 
 function section<Row>(head: readonly string[], rows: readonly Row[], cells: (row: Row) => readonly string[]): string {

@@ -1,7 +1,7 @@
 /** Overview: is every key served, would it survive a failure, and what has happened? */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { ago, bytes, clock, milliseconds, percent, whole } from '../lib/format.ts'
+import { ago, bytes, clock, milliseconds, percent, tenths, whole } from '../lib/format.ts'
 import { countOf, durationOf } from '../lib/words.ts'
 import type { ShownEvent } from '../observability/overview/events.ts'
 import type {
@@ -30,7 +30,7 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, events, copies, slots, forwarding } = overview
+  const { members, events, copies, slots, forwarding, advice } = overview
   const numbers = new MemberNumbers(members.map(({ name }) => name))
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (
@@ -53,6 +53,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
           {overview.refused > 0 && <RefusedNote count={overview.refused} />}
           {isEmpty && <FirstKey respPort={overview.respPort} />}
           {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
+          {advice !== null && <MoreMemory {...advice} />}
           {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
           <Events events={events} nowMs={overview.nowMs} />
         </div>
@@ -103,6 +104,25 @@ function Forwarded({ share, crossZoneShare, hint }: Forwarding): JSX.Element {
           {crossZoneShare > 0 && `, ${percent(crossZoneShare)} to another zone`}.
         </p>
         {hint !== null && <p class="dim">{hint}</p>}
+      </div>
+    </Panel>
+  )
+}
+
+function MoreMemory({ missRatio, sizes, text }: NonNullable<Overview['advice']>): JSX.Element {
+  return (
+    <Panel title="More memory" note="estimate">
+      <div class="pad">
+        <p>{text}</p>
+        <p class="dim">
+          Now <b>{tenths(missRatio)}</b>
+          {sizes.map((size) => (
+            <span key={size.factor}>
+              {` · ${size.factor}× memory `}
+              <b>{tenths(size.missRatio)}</b>
+            </span>
+          ))}
+        </p>
       </div>
     </Panel>
   )

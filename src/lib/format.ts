@@ -33,6 +33,11 @@ export function percent(share: number): string {
   return `${value > 0 && value < 10 ? value.toFixed(1) : Math.round(value)} %`
 }
 
+/** A share as a percentage with one decimal, for example `17.7 %`. */
+export function tenths(share: number): string {
+  return `${(share * 100).toFixed(1)} %`
+}
+
 /** For example `12k` or `1.5M`, for axes. */
 export function short(value: number): string {
   if (value >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`

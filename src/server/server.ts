@@ -15,6 +15,7 @@ import { garbage, processHeap } from '../lib/garbage.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
+import type { MissProjection } from '../model/miss-projection.ts'
 import { Node } from '../node/node.ts'
 import { Metrics } from '../observability/index.ts'
 import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
@@ -171,6 +172,7 @@ export class Server {
       overview: (afterStep, done) => monitor.overview(afterStep, done),
       top: (done) => top.report(done),
     })
+    const projection = (): MissProjection => node.store.projection(node.cache.nowMs)
     const top: Top = new Top({
       clock,
       random,
@@ -179,6 +181,7 @@ export class Server {
       calls: node.calls,
       clusterInfo: node.clusterInfo,
       store: node.store,
+      projection,
       slowLog: requests.slowLog,
       refusals: requests.refusals,
       samplers: node.samplers,
@@ -186,7 +189,7 @@ export class Server {
       removalOf: (key) => node.clusterInfo.removalOf(key),
       clients: protocolServers.clientMemory,
     })
-    registerMissMetrics(metrics, () => top.misses)
+    registerMissMetrics(metrics, () => top.misses, projection)
     const monitor = new Monitor({
       clock,
       nowMs: () => node.cache.nowMs,
@@ -197,6 +200,7 @@ export class Server {
       replicas: options.replicas,
       maxStaleMs: options.maxStaleMs,
       bounds: LATENCY_BOUNDS,
+      projection,
       refusals: requests.refusals,
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {

@@ -27,7 +27,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   }
   const described = new Metrics('0')
   registerNodeMetrics(described, new SystemClock(), nothing)
-  registerMissMetrics(described, nothing)
+  registerMissMetrics(described, nothing, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const found = new Map<string, Sampled>()

@@ -7,6 +7,7 @@ import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
+import type { MissProjection } from '../../model/miss-projection.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
@@ -48,6 +49,7 @@ export interface MonitorParts {
   readonly bounds: readonly number[]
   readonly counters: () => Counters
   readonly slots: () => SlotCounters
+  readonly projection: () => MissProjection
   readonly refusals: Pick<RefusalLog, 'unexpected'>
 }
 
@@ -130,6 +132,7 @@ export class Monitor {
       events: this.#events.records,
       copies: this.#copies.running(this.#parts.clock.now()),
       refused: this.#parts.refusals.unexpected,
+      projection: this.#parts.projection(),
     }
   }
 

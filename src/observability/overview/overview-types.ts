@@ -1,4 +1,6 @@
 /** The overview as data. The console in `src/console` uses the same types. */
+import type { MissProjection } from '../../model/miss-projection.ts'
+import type { MemoryAdvice } from '../memory-advice.ts'
 import type { EventRecord, ShownEvent } from './events.ts'
 import type { Sample } from './history.ts'
 
@@ -17,6 +19,7 @@ export interface MemberFigures {
   readonly events: readonly EventRecord[]
   readonly copies: readonly RunningCopy[]
   readonly refused: number
+  readonly projection: MissProjection
 }
 
 /** `unknown`: the member did not respond within a second. */
@@ -86,6 +89,8 @@ export interface Overview {
   readonly copies: readonly ShownCopy[]
   /** `null` without requests. */
   readonly forwarding: Forwarding | null
+  /** `null` while too little is known. */
+  readonly advice: MemoryAdvice | null
   readonly events: readonly ShownEvent[]
   /** The errors that Top lists, without routine ones. */
   readonly refused: number

@@ -3,6 +3,7 @@
  * figures, so that both agree.
  */
 import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
+import { memoryAdviceOf } from '../memory-advice.ts'
 import { describeEvents, type EventRecord } from './events.ts'
 import { forwardingOf } from './forwarding.ts'
 import { FIGURES, STEP_MS } from './history.ts'
@@ -36,9 +37,11 @@ export function overviewOf(input: OverviewInput): Overview {
     .map((member) => shownMember(member, figures.get(member.name), records, step, nowMs))
     .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
   const slots = groupsOf(ranges)
-  const copies = members.flatMap(({ name, state }) =>
-    state === 'down' ? [] : (figures.get(name)?.copies ?? []).map((copy) => shownCopy(name, copy)),
-  )
+  const running = members.flatMap(({ name, state }) => {
+    const own = figures.get(name)
+    return state === 'down' || own === undefined ? [] : { name, ...own }
+  })
+  const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>
     owner !== null && !copies.some(({ complete }) => complete)
   return {
@@ -54,11 +57,9 @@ export function overviewOf(input: OverviewInput): Overview {
       .map(({ from, to }) => [from, to] as const),
     copies,
     forwarding: forwardingOf({ samples, nowMs, members: members.length, replicas, maxStaleMs }),
+    advice: memoryAdviceOf(running.map(({ projection }) => projection)),
     events: describeEvents(records),
-    refused: members.reduce(
-      (sum, { name, state }) => sum + (state === 'down' ? 0 : (figures.get(name)?.refused ?? 0)),
-      0,
-    ),
+    refused: running.reduce((sum, { refused }) => sum + refused, 0),
     stepMs: STEP_MS,
     figures: FIGURES,
     samples: Object.fromEntries(

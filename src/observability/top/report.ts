@@ -1,5 +1,7 @@
 /** Merges the figures of the members into the report of Top. */
+import type { MissProjection } from '../../model/miss-projection.ts'
 import { MISS_REASONS } from '../../model/removal-reason.ts'
+import { memoryAdviceOf } from '../memory-advice.ts'
 import { sumRefusals } from '../refusal-log.ts'
 import { prefixesOf, shownName } from './key-names.ts'
 import { SENT_ROWS, SHOWN_ROWS } from './options.ts'
@@ -12,6 +14,7 @@ export interface MemberTop {
   readonly member: string
   readonly traffic: TrafficFigures
   readonly survey: SurveyFigures
+  readonly projection: MissProjection
   readonly slowest: readonly SlowCommand[]
   readonly refused: readonly RefusedCommand[]
 }
@@ -55,6 +58,7 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
       keysWithoutTtl: Math.round(figures.keysWithoutTtl),
       bytes: Math.round(figures.total),
     })),
+    advice: memoryAdviceOf(members.map(({ projection }) => projection)),
     largestKeys: members
       .flatMap(({ member, survey }) => survey.largest.map((key) => ({ ...key, ...shownName(key.name), member })))
       .sort((a, b) => b.bytes - a.bytes)

@@ -4,6 +4,7 @@
  */
 
 import type { MissReason } from '../../model/removal-reason.ts'
+import type { MemoryAdvice } from '../memory-advice.ts'
 
 /** A key or a prefix. The empty prefix stands for the keys that have none. */
 export interface Named {
@@ -119,6 +120,8 @@ export interface TopReport {
   /** The memory of all keys, counted as in `PrefixMemory`. */
   readonly bytes: number
   readonly memory: readonly PrefixMemory[]
+  /** What more memory would bring. `null` while too little is known. */
+  readonly advice: MemoryAdvice | null
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]
   /** The slowest commands of the last 15 minutes that are still in the slow logs. */

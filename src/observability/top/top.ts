@@ -7,6 +7,7 @@ import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
+import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import type { SlowLog } from '../slow-log.ts'
@@ -20,6 +21,7 @@ const SLOW_AGE_MS = 15 * 60_000
 
 export interface TopParts extends TrafficParts, SurveyParts {
   readonly self: string
+  readonly projection: () => MissProjection
   readonly slowLog: SlowLog
   readonly refusals: RefusalLog
   readonly calls: Pick<CacheCalls, 'call' | 'handle'>
@@ -81,6 +83,7 @@ export class Top {
       member: this.#parts.self,
       traffic: this.#traffic.figures(),
       survey: this.#survey.figures(),
+      projection: this.#parts.projection(),
       slowest: this.#slowCommands(),
       refused: this.#parts.refusals.rows(),
     }

@@ -3,18 +3,33 @@
  * says what is not included.
  */
 import type { Clock } from '../../lib/clock.ts'
+import type { MissProjection } from '../../model/miss-projection.ts'
 import type { NodeStats } from '../../node/node.ts'
-import type { Metrics, Sample } from '../../observability/index.ts'
+import { type Metrics, memoryAdviceOf, type Sample } from '../../observability/index.ts'
 
 /** All metrics of a scrape read the same statistics. */
 const FRESH_MS = 20
 
-export function registerMissMetrics(metrics: Metrics, read: () => Readonly<Record<string, number>>): void {
+export function registerMissMetrics(
+  metrics: Metrics,
+  read: () => Readonly<Record<string, number>>,
+  projection: () => MissProjection,
+): void {
   metrics.counter(
     'jackdaw_misses_total',
     'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 32 misses a second, the reasons are sampled.',
     () => Object.entries(read()).map(([reason, value]) => ({ labels: { reason }, value })),
     ['reason'],
+  )
+  metrics.gauge(
+    'jackdaw_projected_miss_ratio',
+    'Share of the recent reads executed by this member that would miss with this multiple of its memory: 1 (measured), 1.5, 2 or 4. Absent while too little is known.',
+    () => {
+      const advice = memoryAdviceOf([projection()])
+      const sizes = advice === null ? [] : [{ factor: 1, missRatio: advice.missRatio }, ...advice.sizes]
+      return sizes.map(({ factor, missRatio }) => ({ labels: { memory: String(factor) }, value: missRatio }))
+    },
+    ['memory'],
   )
 }
 

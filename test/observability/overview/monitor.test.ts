@@ -30,6 +30,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     maxStaleMs: 0,
     bounds: BOUNDS,
     refusals: { unexpected: 2 },
+    projection: () => node.store.projection(node.cache.nowMs),
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
