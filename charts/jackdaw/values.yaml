@@ -31,13 +31,13 @@ copies: 2
 zoneLabel: ""
 
 # -- Memory for entries in each pod, such as `256MiB` or a number of bytes. Keep it at least 200 MiB
-# below the memory limit. Empty: 60 % of the memory limit.
+# below the memory limit. Empty: 85 % of the memory limit less 200 MiB.
 maxMemoryBytes: ""
 
 # -- Lowest level that is logged: debug, info, warn, error or silent.
 logLevel: info
 
-# -- Other options of the server, such as `evictionPolicy: allkeys-lfu`. Allowed: evictionPolicy,
+# -- Other options of the server, such as `evictionPolicy: allkeys-lru`. Allowed: evictionPolicy,
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
 # idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
 # partition, startWaitMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls.

@@ -69,6 +69,7 @@ export interface Options {
   readonly startWaitMs: number
   readonly maxMemoryBytes: number
   readonly evictionPolicy:
+    | 'allkeys-lhd'
     | 'allkeys-lru'
     | 'allkeys-lfu'
     | 'volatile-lru'
@@ -161,13 +162,22 @@ const FILE: TextType = { kind: 'text', pattern: /^[^\0]{1,4096}$/, rule: 'a path
 const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow', 'require'] }
 
 /**
- * Share of the container's memory for entries. The rest is for the heap, sockets and replication
- * buffers.
+ * The store gets this share of the container's memory, less a fixed margin. The rest is for the
+ * runtime, connections, scripts and buffers. `bench/hostile.ts` checks that it is enough. The chart
+ * repeats the rule.
  */
-const DEFAULT_MEMORY_SHARE = 0.6
+const STORE_SHARE = 0.85
+const MARGIN_BYTES = 200 * MIB
+/** For a container that is too small for the margin. */
+const LEAST_STORE_SHARE = 0.25
 
-/** Default of `maxInputBytes` as a share of `maxMemoryBytes`. */
+/** The default of `maxInputBytes` is this share of `maxMemoryBytes`, up to a limit. */
 const DEFAULT_INPUT_SHARE = 1 / 8
+const MOST_DEFAULT_INPUT_BYTES = 128 * MIB
+
+/** By default, a protocol server accepts one connection for so much of the container's memory. */
+const BYTES_PER_CLIENT = 256 * KIB
+const DEFAULT_CLIENTS = 10_000
 
 export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]> } = {
   name: {
@@ -389,11 +399,9 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxMemoryBytes: {
     type: { kind: 'size', min: MIB, max: 1024 * GIB },
-    fallback: (_, machine) =>
-      machine.memoryLimitBytes === null
-        ? GIB
-        : Math.max(MIB, Math.floor(machine.memoryLimitBytes * DEFAULT_MEMORY_SHARE)),
-    fallbackText: '60 % of the container limit, else 1GiB',
+    fallback: (_, { memoryLimitBytes: limit }) =>
+      limit === null ? GIB : Math.floor(Math.max(MIB, limit * LEAST_STORE_SHARE, limit * STORE_SHARE - MARGIN_BYTES)),
+    fallbackText: '85 % of the container limit less 200MiB, at least 25 %; without a limit 1GiB',
     doc: 'Memory for entries, including their indexes.',
     higher: 'more entries fit; too close to the container limit, the kernel kills the process',
     lower: 'eviction starts earlier',
@@ -401,12 +409,20 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   evictionPolicy: {
     type: {
       kind: 'choice',
-      values: ['allkeys-lru', 'allkeys-lfu', 'volatile-lru', 'volatile-lfu', 'volatile-ttl', 'noeviction'],
+      values: [
+        'allkeys-lhd',
+        'allkeys-lru',
+        'allkeys-lfu',
+        'volatile-lru',
+        'volatile-lfu',
+        'volatile-ttl',
+        'noeviction',
+      ],
     },
-    fallback: 'allkeys-lru',
+    fallback: 'allkeys-lhd',
     doc:
-      'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lru` evicts the least recently used, ' +
-      '`lfu` the least frequently used, `ttl` the next to expire. With `noeviction`, writes fail.',
+      'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lhd` evicts those with the lowest measured ' +
+      'hit density, and `lfu` is another name for it. `lru` evicts the least recently used, `ttl` the next to expire. With `noeviction`, writes fail.',
   },
   dataDir: {
     type: FILE,
@@ -437,15 +453,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   maxInputBytes: {
     type: { kind: 'size', min: MIB, max: 64 * GIB },
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB }) =>
-      Math.max(2 * maxBodyBytes, Math.floor(maxMemoryBytes * DEFAULT_INPUT_SHARE)),
-    fallbackText: 'an eighth of `maxMemoryBytes`, at least twice `maxBodyBytes`',
-    doc: 'Memory for waiting requests and unread responses of all clients together, outside `maxMemoryBytes`. Above it, the connection that uses the most is closed.',
+      Math.max(2 * maxBodyBytes, Math.min(MOST_DEFAULT_INPUT_BYTES, Math.floor(maxMemoryBytes * DEFAULT_INPUT_SHARE))),
+    fallbackText: 'an eighth of `maxMemoryBytes` up to 128MiB, at least twice `maxBodyBytes`',
+    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Above it, the connection that uses the most is closed.',
     higher: 'more large requests can arrive at the same time',
     lower: 'large requests that arrive at the same time are rejected earlier',
   },
   maxClients: {
     type: { kind: 'integer', unit: 'count', min: 1, max: 1_000_000 },
-    fallback: 10_000,
+    fallback: (_, { memoryLimitBytes }) =>
+      Math.min(DEFAULT_CLIENTS, Math.ceil((memoryLimitBytes ?? Number.POSITIVE_INFINITY) / BYTES_PER_CLIENT)),
+    fallbackText: '10000, or 4 for each MiB of the container limit if that is less',
     doc:
       'Maximum number of connections of each protocol server (HTTP, RESP, text, gRPC). Further connections receive an error and are closed. At the start, ' +
       'the value is lowered to what the limit of open files allows: (limit - 256) / 4.',

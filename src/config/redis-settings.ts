@@ -20,7 +20,7 @@ export const REDIS_SETTINGS: readonly RedisSetting[] = [
   row('maxclients', 'use `--max-clients`'),
   row('timeout', 'use `--idle-timeout-ms`, in milliseconds'),
   row('maxmemory', 'use `--max-memory-bytes`'),
-  row('maxmemory-policy', 'use `--eviction-policy`, whose default is `allkeys-lru` instead of `noeviction`'),
+  row('maxmemory-policy', 'use `--eviction-policy`, whose default is `allkeys-lhd` instead of `noeviction`'),
   row('maxmemory-clients client-query-buffer-limit', 'use `--max-input-bytes`'),
   row('client-output-buffer-limit', 'use `--output-buffer-limit-bytes`, one size for all clients'),
   row('proto-max-bulk-len', 'use `--max-value-bytes`'),

@@ -75,7 +75,7 @@ test('all options have defaults', () => {
     partition: 'serve',
     startWaitMs: 30_000,
     maxMemoryBytes: GIB,
-    evictionPolicy: 'allkeys-lru',
+    evictionPolicy: 'allkeys-lhd',
     maxKeyBytes: 1024,
     maxValueBytes: 8 * MIB,
     maxBodyBytes: 16 * MIB,
@@ -194,8 +194,14 @@ test('sizes are in bytes or have a unit', () => {
   }
 })
 
-test("the store uses 60 % of the container's memory by default", () => {
-  assert.is(read([], {}, { memoryLimitBytes: 10 * GIB }).maxMemoryBytes, 6 * GIB)
+test("the container's memory decides about the store, the input and the connections", () => {
+  const limits = (mib: number): number[] => {
+    const { maxMemoryBytes, maxInputBytes, maxClients } = read([], {}, { memoryLimitBytes: mib * 2 ** 20 })
+    return [Math.floor(maxMemoryBytes / 2 ** 20), Math.floor(maxInputBytes / 2 ** 20), maxClients]
+  }
+  assert.equal(limits(256), [64, 32, 1024])
+  assert.equal(limits(768), [452, 56, 3072])
+  assert.equal(limits(4096), [3281, 128, 10_000])
   assert.is(read(['--max-memory-bytes', '10GiB'], {}, { memoryLimitBytes: 10 * GIB }).maxMemoryBytes, 10 * GIB)
 })
 
@@ -268,7 +274,7 @@ test('an invalid value is rejected with the option, the value and the limit', ()
     [['--forward-timeout-ms', '5s'], '--forward-timeout-ms is "5s", but must be a whole number from 100 to 60000 (ms)'],
     [
       ['--eviction-policy', 'lru'],
-      '--eviction-policy is "lru", but must be one of allkeys-lru, allkeys-lfu, volatile-lru, volatile-lfu, volatile-ttl, noeviction',
+      '--eviction-policy is "lru", but must be one of allkeys-lhd, allkeys-lru, allkeys-lfu, volatile-lru, volatile-lfu, volatile-ttl, noeviction',
     ],
     [['--log-level', 'INFO'], '--log-level is "INFO", but must be one of debug, info, warn, error, silent'],
     [['--name', '-x'], '--name is "-x", but must be a name'],
@@ -341,7 +347,7 @@ test('the help text has the variable, type, default and description of every opt
     }
   }
   assert.match(text, 'Default: 16MiB.')
-  assert.match(text, 'Default: 60 % of the container limit, else 1GiB.')
+  assert.match(text, 'Default: 85 % of the container limit')
 })
 
 test('the defaults are within the limits', () => {

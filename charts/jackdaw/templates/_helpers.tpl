@@ -148,13 +148,13 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- with .Values.resources -}}{{- with .limits -}}{{- with .memory -}}{{ include "jackdaw.bytes" . }}{{- end -}}{{- end -}}{{- end -}}
 {{- end -}}
 
-{{/* The size of the store, as the server computes it: maxMemoryBytes, else 60 % of the limit, else 1 GiB. */}}
+{{/* The size of the store, as the server computes it: maxMemoryBytes, else derived from the limit, else 1 GiB. */}}
 {{- define "jackdaw.storeBytes" -}}
 {{- $limit := include "jackdaw.memoryLimitBytes" . -}}
 {{- if .Values.maxMemoryBytes -}}
 {{ include "jackdaw.bytes" .Values.maxMemoryBytes }}
 {{- else if $limit -}}
-{{ mulf $limit 0.6 | int64 }}
+{{ maxf (subf (mulf $limit 0.85) 209715200) (mulf $limit 0.25) | int64 }}
 {{- else -}}
 1073741824
 {{- end -}}

@@ -60,7 +60,7 @@ tests:
     set:
       resources.limits.memory: 256Mi
     asserts:
-      - matchRegexRaw: { pattern: 'resources.limits.memory is 256Mi, and the store uses up to 161061273 bytes \(60 %\) of it\. That leaves less than 200 MiB' }
+      - matchRegexRaw: { pattern: 'resources.limits.memory is 256Mi, and the store uses up to 67108864 bytes of it\. That leaves less than 200 MiB' }
   - it: warns if maxMemoryBytes is too close to the memory limit
     set:
       maxMemoryBytes: 600MiB
