@@ -19,11 +19,21 @@ interface ProgramRow {
   readonly version: RegExp
 }
 
-export type Program = 'redis-server' | 'redis-benchmark' | 'memcached' | 'nginx' | 'wrk' | 'go'
+export type Program =
+  | 'redis-server'
+  | 'redis-benchmark'
+  | 'valkey-server'
+  | 'faketime'
+  | 'memcached'
+  | 'nginx'
+  | 'wrk'
+  | 'go'
 
 const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   'redis-server': { package: 'redis-server', versionFlag: '--version', version: /v=(\S+)/ },
   'redis-benchmark': { package: 'redis-tools', versionFlag: '--version', version: /redis-benchmark (\S+)/ },
+  'valkey-server': { package: 'valkey-server', versionFlag: '--version', version: /v=(\S+)/ },
+  faketime: { package: 'faketime', versionFlag: '--version', version: /Version (\S+)/ },
   memcached: { package: 'memcached', versionFlag: '--version', version: /memcached (\S+)/ },
   nginx: { package: 'nginx-light', versionFlag: '-v', version: /nginx\/(\S+)/ },
   wrk: { package: 'wrk', versionFlag: '-v', version: /wrk (?:debian\/)?(\S+)/ },
@@ -62,9 +72,18 @@ export function missingMessage(name: Program): string {
   return `${name} is not installed (Debian package ${PROGRAMS[name].package})`
 }
 
+/** The variables, as `NAME=value`, with which the clocks of a program run faster by `factor`. */
+export function fasterClock(factor: number): string[] {
+  // `faketime` itself would remain as the parent of the program.
+  const { stdout } = spawnSync(programPath('faketime'), ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], {
+    encoding: 'utf8',
+  })
+  return [`LD_PRELOAD=${stdout.trim()}`, `FAKETIME=+0 x${factor.toFixed(1)}`]
+}
+
 /** Returns names and versions of the installed programs. */
-export function describePrograms(): string {
-  const known = (Object.keys(PROGRAMS) as Program[]).filter(isInstalled)
+export function describePrograms(programs: readonly Program[] = Object.keys(PROGRAMS) as Program[]): string {
+  const known = programs.filter(isInstalled)
   return known.map((name) => `${name} ${versionOf(name)}`).join(', ')
 }
 

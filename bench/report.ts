@@ -8,14 +8,17 @@ export interface Section {
   readonly rows: readonly (readonly string[])[]
   /** The skipped measurements, with reasons. */
   readonly notes: readonly string[]
+  /** An image, which is written next to the page. */
+  readonly chart?: { readonly name: string; readonly file: string; readonly svg: string }
 }
 
 const NOTHING = '-'
 
-export function sectionText({ title, text, head, rows, notes }: Section): string {
+export function sectionText({ title, text, head, rows, notes, chart }: Section): string {
   const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`
   const table = [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
-  return [`### ${title}`, wrapped(text), table, ...notes.map(wrapped)].join('\n\n')
+  const image = chart === undefined ? [] : [`![${chart.name}](${chart.file})`]
+  return [`### ${title}`, wrapped(text), ...image, table, ...notes.map(wrapped)].join('\n\n')
 }
 
 /** Breaks lines at spaces, so that they have at most 100 columns. */

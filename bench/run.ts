@@ -4,9 +4,10 @@
  * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, members, large, cluster, patience and
- * unsharded. `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages
- * to stderr. A section of a page is written only by a run that has measured all of it.
+ * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
+ * cluster, patience and unsharded. `--traces FOLDER` has further traces for `misses`. `--quick`
+ * runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section
+ * of a page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -14,6 +15,7 @@ import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCluster, measurePatience } from './cluster/index.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
+import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
@@ -28,6 +30,7 @@ import {
   whyUnsuitable,
 } from './machine.ts'
 import { measureMemory } from './memory.ts'
+import { measureMisses } from './misses/index.ts'
 import { measureDisk, measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
@@ -96,6 +99,12 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 
   large: measureLargeValues,
 
+  async misses(plan) {
+    return has('valkey-server') && has('memcached') && has('faketime') ? measureMisses(plan, options.traces) : null
+  },
+
+  hostile: measureHostile,
+
   async cluster(plan) {
     return hasNetwork() ? measureCluster(plan.quick) : null
   },
@@ -116,6 +125,8 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
   'bench placement': { page: PARTS_PAGE, names: ['placement'] },
+  'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
+  'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
   'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
 }
@@ -124,6 +135,7 @@ const { values: options } = parseArgs({
   options: {
     rounds: { type: 'string' },
     only: { type: 'string' },
+    traces: { type: 'string' },
     quick: { type: 'boolean', default: false },
   },
 })
@@ -141,14 +153,13 @@ moveToLoadCore()
 await run()
 
 async function run(): Promise<void> {
-  const sections = new Map<string, string>()
+  const sections = new Map<string, readonly Section[]>()
   for (const name of chosen) {
     try {
       const measured = await FIGURES[name]?.(plan)
       if (!measured) continue
-      const text = [measured].flat().map(sectionText).join('\n\n')
-      sections.set(name, text)
-      console.log(`${text}\n`)
+      sections.set(name, [measured].flat())
+      for (const section of [measured].flat()) console.log(`${sectionText(section)}\n`)
     } catch (error) {
       process.exitCode = 1
       console.error(`${name}: ${(error as Error).message}`)
@@ -156,11 +167,13 @@ async function run(): Promise<void> {
   }
   for (const [part, { page, names }] of Object.entries(PARTS)) {
     if (!names.some((name) => chosen.includes(name))) continue
-    const texts = names.flatMap((name) => sections.get(name) ?? [])
-    if (options.quick || texts.length < names.length)
+    const measured = names.flatMap((name) => sections.get(name) ?? [])
+    if (options.quick || !names.every((name) => sections.has(name)))
       console.error(`${page}, ${part}: unchanged, because not all of it was measured in full`)
     else {
       const file = new URL(`../${page}`, import.meta.url)
+      const texts = measured.map(sectionText)
+      for (const { chart } of measured) if (chart !== undefined) writeFileSync(new URL(chart.file, file), chart.svg)
       writeFileSync(file, withReport(readFileSync(file, 'utf8'), part, [circumstances(part), ...texts].join('\n\n')))
       console.error(`${page}, ${part}: written`)
     }
@@ -172,9 +185,11 @@ function circumstances(part: string): string {
   const flags = [
     ...(options.rounds === undefined ? [] : [`--rounds ${plan.rounds}`]),
     ...(options.only === undefined ? [] : [`--only ${options.only}`]),
+    ...(options.traces === undefined ? [] : ['--traces FOLDER']),
   ]
   const command = ['npm run bench', ...(flags.length === 0 ? [] : ['--', ...flags])].join(' ')
   const when = `\`${command}\`, ${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
+  if (part === 'bench misses') return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
   if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
   return wrapped(
     `${when}; ${describePrograms()}. ` +

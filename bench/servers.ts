@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { NODE_FLAGS } from '../scripts/node-flags.ts'
+import { MALLOC_VARIABLES, NODE_FLAGS } from '../scripts/node-flags.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { runProgram } from './children.ts'
 import { HOST, programPath } from './machine.ts'
@@ -40,15 +40,19 @@ export function jackdaw(
   }
 }
 
-/**
- * The members of a cluster, by default all on the same core. Their `port` is that of RESP.
- * `isPersistent`: each has a data directory.
- */
-export async function jackdawMembers(
-  count: number,
-  flags: Flags,
-  { cores, isPersistent = false }: { readonly cores?: string; readonly isPersistent?: boolean } = {},
-): Promise<ServerProcess[]> {
+interface MemberPlan {
+  /** For `taskset`. By default, all members share one core. */
+  readonly cores?: string
+  /** Each member has a data directory. */
+  readonly isPersistent?: boolean
+  /** Further flags of the first member. */
+  readonly first?: Flags
+  readonly nodeFlags?: readonly string[]
+}
+
+/** The members of a cluster. Their `port` is that of RESP. */
+export async function jackdawMembers(count: number, flags: Flags, plan: MemberPlan = {}): Promise<ServerProcess[]> {
+  const { isPersistent = false, first = {} } = plan
   const ports = await freePorts(4 * count)
   const gossip = ports.splice(0, count)
   const seeds = gossip.map((port, i) => `jackdaw-${i}=${HOST}:${port}`).join(',')
@@ -61,8 +65,9 @@ export async function jackdawMembers(
         'max-memory-bytes': `${MAX_MEMORY_MIB}MiB`,
         ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
         ...flags,
+        ...(i === 0 ? first : {}),
       }
-      return startMember('resp', ports.splice(0, 3) as MemberPorts, given, cores)
+      return startMember('resp', ports.splice(0, 3) as MemberPorts, given, plan)
     }),
   )
 }
@@ -71,7 +76,7 @@ function startMember(
   client: 'resp' | 'http',
   [http, resp, admin]: MemberPorts,
   given: Flags,
-  cores?: string,
+  { cores, nodeFlags = [] }: MemberPlan = {},
 ): Promise<ServerProcess> {
   const flags = {
     name: 'jackdaw-0',
@@ -90,8 +95,15 @@ function startMember(
   }
   return ServerProcess.start({
     name: 'Jackdaw',
-    command: process.execPath,
-    args: [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+    command: 'env',
+    args: [
+      ...MALLOC_VARIABLES,
+      process.execPath,
+      ...NODE_FLAGS,
+      ...nodeFlags,
+      MAIN,
+      ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
+    ],
     port: client === 'resp' ? resp : http,
     httpPort: http,
     cores,

@@ -2,8 +2,8 @@
  * The cost of the samples for Top and `jackdaw_misses_total`: CPU time of a real member for each
  * pipelined GET hit, GET miss and SET.
  *
- * `node bench/misses.ts [--requests 2000000] [--rounds 5]` measures two members in turns. One of
- * them runs with `without-samples.ts`. Figures are medians in ns, with their range.
+ * `node bench/sample-cost.ts [--requests 2000000] [--rounds 5]` measures two members in turns. One
+ * of them runs with `without-samples.ts`. Figures are medians in ns, with their range.
  */
 import { parseArgs } from 'node:util'
 import { redisBenchmark } from './load.ts'

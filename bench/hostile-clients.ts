@@ -1,0 +1,136 @@
+/** Clients that try to make a member use much memory. Each attack runs until its signal. */
+import { once } from 'node:events'
+import { connect, type Socket } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import { encodeCommand } from '../test/support/raw-resp.ts'
+import { HOST } from './machine.ts'
+
+export interface Target {
+  readonly resp: number
+  readonly http: number
+  readonly text: number
+  readonly grpc: number
+  /** For each protocol. */
+  readonly maxClients: number
+}
+
+export type Attack = (target: Target, signal: AbortSignal) => Promise<unknown>
+
+const MIB = 2 ** 20
+const LARGE = 'x'.repeat(1_000_000)
+const LARGEST = 'x'.repeat(7 * MIB)
+/** The idle connections leave this many for the other attacks. */
+const SPARE_CONNECTIONS = 400
+const HTTP2_START = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
+const HOG = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
+
+export const ATTACKS: Readonly<Record<string, Attack>> = {
+  'all allowed connections': ({ resp, http, text, grpc, maxClients }, signal) => {
+    const count = maxClients - SPARE_CONNECTIONS
+    return Promise.all([
+      idle(resp, count, command('GET', 'small-1'), signal),
+      idle(http, count, request('GET /get/small-1'), signal),
+      idle(text, count, Buffer.from('GET small-1\r\n'), signal),
+      idle(grpc, count, HTTP2_START, signal),
+    ])
+  },
+  'large requests that never end': ({ resp, http }, signal) =>
+    Promise.all([
+      repeat(resp, 48, () => command('SET', 'k', LARGEST).subarray(0, -9), 'waits', signal),
+      repeat(http, 48, () => request('PUT /v1/k', LARGEST).subarray(0, -9), 'waits', signal),
+    ]),
+  'large responses that are never read': ({ resp, http }, signal) => {
+    const write = command('SET', 'large', LARGE)
+    return Promise.all([
+      repeat(resp, 1, () => write, 'reads', signal),
+      repeat(resp, 48, () => Buffer.concat(times(200, () => command('GET', 'large'))), 'waits', signal),
+      repeat(http, 48, () => Buffer.concat(times(200, () => request('GET /v1/large'))), 'waits', signal),
+      repeat(resp, 4, () => command('KEYS', '*'), 'waits', signal),
+      repeat(http, 4, () => request('GET /search?prefix=&values=true'), 'waits', signal),
+    ])
+  },
+  'large writes': ({ resp }, signal) =>
+    repeat(resp, 24, (i) => command('SET', `large-${i}`, i % 8 === 0 ? LARGEST : LARGE), 'reads', signal),
+  'requests with many keys': ({ resp, http }, signal) => {
+    const keys = times(300_000, (i) => `k${i}`)
+    const pairs = JSON.stringify(Object.fromEntries(keys.map((key) => [key, 1])))
+    return Promise.all([
+      repeat(resp, 2, () => encodeCommand(['MSET', ...keys]), 'reads', signal),
+      repeat(resp, 2, () => encodeCommand(['MGET', ...keys]), 'reads', signal),
+      repeat(resp, 2, () => encodeCommand(['SADD', 'set', ...keys]), 'reads', signal),
+      repeat(http, 2, () => request('POST /set', pairs), 'reads', signal),
+    ])
+  },
+  'subscriptions, watches and open transactions': ({ resp }, signal) => {
+    const names = (i: number): string[] => times(10_000, (n) => `${i}-${n}`)
+    const queued = (i: number): Buffer =>
+      Buffer.concat([command('MULTI'), ...names(i).map((key) => command('GET', key))])
+    return Promise.all([
+      repeat(resp, 48, (i) => encodeCommand(['SUBSCRIBE', ...names(i)]), 'listens', signal),
+      repeat(resp, 48, (i) => encodeCommand(['WATCH', ...names(i)]), 'listens', signal),
+      repeat(resp, 48, queued, 'listens', signal),
+    ])
+  },
+  'scripts that fill their memory': ({ resp }, signal) =>
+    repeat(
+      resp,
+      4,
+      (i) => (i % 2 === 0 ? command('EVAL', HOG, '0') : command('EVAL', HOG, '1', `k${i}`)),
+      'reads',
+      signal,
+    ),
+}
+
+/**
+ * Sends a message on each of `count` connections, and connects again if the member closes one. A
+ * client that `reads` sends the message again after each response. One that `waits` reads nothing.
+ */
+function repeat(
+  port: number,
+  count: number,
+  messageOf: (i: number) => Buffer,
+  manner: 'reads' | 'listens' | 'waits',
+  signal: AbortSignal,
+): Promise<unknown> {
+  const client = async (i: number): Promise<void> => {
+    const message = messageOf(i)
+    while (!signal.aborted) {
+      const socket = open(port, message, signal)
+      if (manner === 'reads') socket.on('data', () => socket.writableLength === 0 && socket.write(message))
+      if (manner === 'listens') socket.resume()
+      await new Promise((closed) => socket.on('close', closed))
+      await pause(200)
+    }
+  }
+  return Promise.all(times(count, client))
+}
+
+async function idle(port: number, count: number, message: Buffer, signal: AbortSignal): Promise<void> {
+  const sockets: Socket[] = []
+  for (let i = 0; i < count && !signal.aborted; i++) {
+    sockets.push(open(port, message).resume())
+    if (i % 100 === 0) await pause(20)
+  }
+  if (!signal.aborted) await once(signal, 'abort')
+  for (const socket of sockets) socket.destroy()
+}
+
+function open(port: number, message: Buffer, signal?: AbortSignal): Socket {
+  const socket = connect({ port, host: HOST, ...(signal === undefined ? {} : { signal }) }).on('error', () => {})
+  socket.write(message)
+  return socket
+}
+
+function command(...words: string[]): Buffer {
+  return encodeCommand(words)
+}
+
+function request(line: string, body: string = ''): Buffer {
+  return Buffer.from(
+    `${line} HTTP/1.1\r\nHost: cache\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  )
+}
+
+function times<T>(count: number, make: (i: number) => T): T[] {
+  return Array.from({ length: count }, (_, i) => make(i))
+}

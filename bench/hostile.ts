@@ -1,0 +1,92 @@
+/**
+ * Checks the default size of the store: three members have the options that a container limit gives
+ * them. They are filled, and one of them is attacked in all ways of `hostile-clients.ts`: first one
+ * after the other, then all at once.
+ */
+import { setMaxListeners } from 'node:events'
+import { readMachine } from '../src/config/machine.ts'
+import { readOptions } from '../src/config/options.ts'
+import { freePorts } from '../test/support/free-ports.ts'
+import { RawClient } from '../test/support/raw-resp.ts'
+import { ATTACKS, type Attack } from './hostile-clients.ts'
+import { Loader, REDIS } from './loader.ts'
+import { BOTH_CORES, HOST } from './machine.ts'
+import type { Section } from './report.ts'
+import type { Plan } from './rounds.ts'
+import type { ServerProcess } from './server-process.ts'
+import { jackdawMembers } from './servers.ts'
+
+const MIB = 2 ** 20
+const LIMITS_MIB = [512, 768, 4096]
+/** As in `Dockerfile`. */
+const HEAP_SHARE = 0.25
+const VALUE = 'x'.repeat(8000)
+/** With two copies, each of three members stores two thirds of the data. */
+const FILL_SHARE = 1.6
+
+export async function measureHostile({ quick }: Plan): Promise<Section> {
+  const rows: string[][] = []
+  for (const limitMib of quick ? LIMITS_MIB.slice(0, 1) : LIMITS_MIB) rows.push(await attack(limitMib, quick ? 6 : 10))
+  return {
+    title: 'A full pod under hostile clients',
+    text: `The resident memory of the attacked one of three members, in MiB. Bold figures are above the limit. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,
+    head: ['container limit', 'store', 'full', 'one attack at a time', 'all at once', 'after `FLUSHALL`'],
+    rows,
+    notes: [],
+  }
+}
+
+async function attack(limitMib: number, seconds: number): Promise<string[]> {
+  console.error(`hostile: ${limitMib} MiB`)
+  const { maxMemoryBytes, maxClients } = readOptions([], {}, { ...readMachine(), memoryLimitBytes: limitMib * MIB })
+  const [text, grpc] = (await freePorts(2)) as [number, number]
+  const members = await jackdawMembers(
+    3,
+    { 'max-memory-bytes': maxMemoryBytes, 'max-clients': maxClients },
+    {
+      cores: BOTH_CORES,
+      first: { 'text-port': text, 'grpc-port': grpc },
+      nodeFlags: [`--max-old-space-size=${limitMib * HEAP_SHARE}`],
+    },
+  )
+  const victim = members[0] as ServerProcess
+  try {
+    const loader = await Loader.connect(victim.port, REDIS)
+    await loader.set(Math.ceil((FILL_SHARE * maxMemoryBytes) / VALUE.length), (i) => `small-${i}`, VALUE)
+    loader.close()
+    const fullBytes = victim.residentBytes()
+    const target = { resp: victim.port, http: victim.httpPort as number, text, grpc, maxClients }
+    const during = async (attacks: readonly Attack[], ms: number): Promise<number> => {
+      const signal = AbortSignal.timeout(ms)
+      setMaxListeners(0, signal)
+      await Promise.all(attacks.map((run) => run(target, signal)))
+      return victim.peakBytes()
+    }
+    let singleBytes = 0
+    for (const [name, run] of Object.entries(ATTACKS)) {
+      singleBytes = await during([run], seconds * 1000)
+      console.error(`  ${name}: ${mib(singleBytes)} MiB`)
+    }
+    const peakBytes = await during(Object.values(ATTACKS), 3 * seconds * 1000)
+    await victim.settledBytes(3000)
+    const client = await RawClient.connect({ host: HOST, port: victim.port })
+    await client.ask('FLUSHALL')
+    client.close()
+    const flushedBytes = await victim.settledBytes(15_000)
+    const judged = (bytes: number): string => (bytes < limitMib * MIB ? mib(bytes) : `**${mib(bytes)}**`)
+    return [
+      String(limitMib),
+      mib(maxMemoryBytes),
+      mib(fullBytes),
+      judged(singleBytes),
+      judged(peakBytes),
+      mib(flushedBytes),
+    ]
+  } finally {
+    for (const member of members) await member.end()
+  }
+}
+
+function mib(bytes: number): string {
+  return (bytes / MIB).toFixed(0)
+}
