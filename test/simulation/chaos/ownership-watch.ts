@@ -250,5 +250,6 @@ function seesHalf({ node }: Instance): boolean {
   const members = node.internals.membership.members().filter(({ meta }) => !meta.decommissioned)
   const states = members.map(({ state }) => state)
   const seen = states.filter((state) => state === 'alive' || state === 'suspect').length
-  return 2 * (seen + 1) >= states.filter((state) => state !== 'left').length + 1
+  const self = node.internals.membership.self().meta.decommissioned ? 0 : 1
+  return 2 * (seen + self) >= states.filter((state) => state !== 'left').length + self
 }
