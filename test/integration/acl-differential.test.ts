@@ -41,9 +41,10 @@ const WORDS = ['GET', 'get', '1', '2', 'EX', 'NX', '0', '*']
 const DIFFERENT: ReadonlySet<string> = new Set(['wait', 'command|getkeys', 'zrank', 'zrevrank'])
 /**
  * Jackdaw checks the keys of these commands more strictly: BITFIELD always needs the right to
- * write, and Redis refuses the patterns of SORT only when it executes the command.
+ * write, and Redis refuses the patterns of SORT only when it executes the command. It checks no key
+ * of a PFMERGE without sources.
  */
-const STRICTER: ReadonlySet<string> = new Set(['bitfield', 'sort', 'sort_ro'])
+const STRICTER: ReadonlySet<string> = new Set(['bitfield', 'pfmerge', 'sort', 'sort_ro'])
 
 interface Context {
   redis: RedisServer
