@@ -413,7 +413,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     for (let i = 0; i < count; i++) assert.is(put(store, { key: `n${i}`, value }), 'applied')
     assert.ok(store.stats().evictedTotal > 0)
     const key = searchKeys(store, START_MS)[0] as string
-    assert.is(store.describe(latin1(key), 0, key.length, START_MS)?.idleMs, null)
+    assert.is(store.describe(latin1(key), 0, key.length, START_MS)?.idleMs, 0)
     assert.ok((store.describe(latin1(key), 0, key.length, START_MS)?.frequency ?? -1) >= 0)
     store.setEvictionPolicy('noeviction')
     const { evictedTotal } = store.stats()
