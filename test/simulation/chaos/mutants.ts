@@ -270,7 +270,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 164,
+    seed: 59,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
@@ -287,7 +287,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return true',
       },
     ],
-    seed: 38,
+    seed: 10,
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
@@ -426,7 +426,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (!isLive) {',
       },
     ],
-    seed: 10,
+    seed: 12,
   },
   'outdated-change-wins': {
     consequence: 'the change of an outdated value replaces the confirmed changes of the majority',
@@ -449,7 +449,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 535,
+    seed: 98,
   },
   'silent-replica-not-replaced': {
     consequence: 'a broken link and a crash undo all writes since the link broke',
@@ -503,7 +503,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
       },
     ],
-    seed: 7,
+    seed: 10,
   },
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',
