@@ -163,7 +163,7 @@ const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow',
 
 /**
  * The store gets this share of the container's memory, less a fixed margin. The rest is for the
- * runtime, connections, scripts and buffers. `bench/hostile.ts` checks that it is enough. The chart
+ * runtime, connections, scripts and buffers. `bench/hostile.ts` measures what they need. The chart
  * repeats the rule.
  */
 const STORE_SHARE = 0.85
