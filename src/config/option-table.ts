@@ -6,6 +6,7 @@
  * `JACKDAW_HTTP_PORT`. Rows are evaluated in order, so a default may depend on the rows above it.
  */
 import { isIPv4 } from 'node:net'
+import { EVICTION_POLICIES, type EvictionPolicy } from '../lib/eviction-policies.ts'
 import type { Password, SecretKeys } from '../lib/secret-keys.ts'
 import type { Machine } from './machine.ts'
 import {
@@ -68,14 +69,7 @@ export interface Options {
   readonly partition: 'serve' | 'refuse'
   readonly startWaitMs: number
   readonly maxMemoryBytes: number
-  readonly evictionPolicy:
-    | 'allkeys-lhd'
-    | 'allkeys-lru'
-    | 'allkeys-lfu'
-    | 'volatile-lru'
-    | 'volatile-lfu'
-    | 'volatile-ttl'
-    | 'noeviction'
+  readonly evictionPolicy: EvictionPolicy
   readonly dataDir: string | null
   readonly persistSync: 'always' | 'everysec' | 'no'
   readonly maxKeyBytes: number
@@ -407,18 +401,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     lower: 'eviction starts earlier',
   },
   evictionPolicy: {
-    type: {
-      kind: 'choice',
-      values: [
-        'allkeys-lhd',
-        'allkeys-lru',
-        'allkeys-lfu',
-        'volatile-lru',
-        'volatile-lfu',
-        'volatile-ttl',
-        'noeviction',
-      ],
-    },
+    type: { kind: 'choice', values: EVICTION_POLICIES },
     fallback: 'allkeys-lhd',
     doc:
       'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lhd` evicts those with the lowest measured ' +

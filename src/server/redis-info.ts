@@ -4,11 +4,12 @@
  */
 import { totalmem } from 'node:os'
 import { type Options, parseSize } from '../config/index.ts'
+import { EVICTION_POLICIES } from '../lib/eviction-policies.ts'
 import { DATABASES } from '../model/stored-key.ts'
 import type { Node } from '../node/node.ts'
 import type { PersistenceStats } from '../persistence/index.ts'
 import type { InfoSection, RedisSettings } from '../protocols/resp/index.ts'
-import { EVICTION_POLICIES, EVICTION_SAMPLES, type EvictionPolicy } from '../store/index.ts'
+import { EVICTION_SAMPLES, type EvictionPolicy } from '../store/index.ts'
 
 const MICROSECONDS = 1_000_000
 

@@ -11,6 +11,7 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
+import type { EvictionPolicy } from '../lib/eviction-policies.ts'
 import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
@@ -44,20 +45,7 @@ export type ApplyOutcome = 'applied' | 'same' | 'stale' | 'full'
 /** The result of `randomKey`. `unfinished`: another call may find an entry. */
 export type RandomKeyOutcome = 'found' | 'none' | 'unfinished'
 
-/**
- * As in Redis: which entries may be evicted (all, or those that expire), and which of them first
- * (`eviction/eviction-policy.ts`).
- */
-export const EVICTION_POLICIES = [
-  'allkeys-lhd',
-  'allkeys-lru',
-  'allkeys-lfu',
-  'volatile-lru',
-  'volatile-lfu',
-  'volatile-ttl',
-  'noeviction',
-] as const
-export type EvictionPolicy = (typeof EVICTION_POLICIES)[number]
+export type { EvictionPolicy }
 
 /**
  * Entries of this size or more need `Store.makeRoom`. For smaller ones, `apply` evicts at most a

@@ -1,12 +1,13 @@
 /** Free memory can be used, however it is scattered, and removed data gives its memory back. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { EVICTION_POLICIES } from '../../src/lib/eviction-policies.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry, NEVER } from '../../src/model/entry.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { storedKey } from '../../src/model/stored-key.ts'
 import { SlabStore } from '../../src/store/slab-store.ts'
-import { type ApplyOutcome, EVICTION_POLICIES, type EvictionPolicy } from '../../src/store/store.ts'
+import type { ApplyOutcome, EvictionPolicy } from '../../src/store/store.ts'
 import { rounds } from '../support/rounds.ts'
 import { latin1 } from './held.ts'
 
