@@ -202,7 +202,6 @@ export class Replication {
     this.#lease = new MajorityLease(context)
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
     const { calls } = options
-    // Replicas serve reads too, if a client accepts stale values.
     calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
     calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) => {
       const offered = decodeSlotSet(body)

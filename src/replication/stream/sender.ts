@@ -480,7 +480,7 @@ export class ReplicationSender {
    */
   sendHeartbeat(): void {
     const sentBefore = this.#sentSequence
-    if (!this.#closed && this.#frames.bytes > 0) this.#finish()
+    this.flush()
     const last = this.#nextSequence - 1
     // The last message says as much as a heartbeat.
     if (this.#sentSequence > sentBefore && this.#sentSequence === last) return
