@@ -62,7 +62,7 @@ export const ADVICE_KEYS = 500
  * Earlier reads lose half of their weight after so many sampled misses, and after at least this
  * time. Higher: less noise, but the advice follows a change of the traffic later.
  */
-export const ADVICE_MISSES = 1000
+export const ADVICE_MISSES = 2000
 export const ADVICE_PERIOD_MS = 300_000
 
 // Background work.

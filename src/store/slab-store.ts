@@ -373,7 +373,8 @@ export class SlabStore implements Store {
   }
 
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean {
-    const address = this.#find(key, start, end)
+    const hash = this.#indexes.hashOf(key, start, end)
+    const address = this.#indexes.tables.find(slotOf(key, start, end), hash, key, start, end)
     if (
       address === 0 ||
       this.#indexes.records.compareVersion(address, version.ms, version.counter, version.writer) !== 0
@@ -384,13 +385,7 @@ export class SlabStore implements Store {
     records.readInto(address, this.#scanned)
     // On disk, a tombstone protects its key until a checkpoint does.
     if (!this.#scanned.tombstone) this.log?.dropped(this.#scanned)
-    if (evictedMs !== undefined)
-      this.#evictor.remember(
-        this.#scanned,
-        this.#indexes.hashOf(key, start, end),
-        records.lastAccessOf(address),
-        evictedMs,
-      )
+    if (evictedMs !== undefined) this.#evictor.remember(this.#scanned, hash, records.lastAccessOf(address), evictedMs)
     this.#remove(address)
     this.#clearIfEmpty()
     return true

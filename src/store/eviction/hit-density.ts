@@ -15,7 +15,7 @@ export const REUSE_BITS = 2
 export const MAX_REUSES: number = 2 ** REUSE_BITS - 1
 const AGES = 64
 const CELLS = (MAX_REUSES + 1) * AGES
-/** The ranks are computed again after this many victims, in about 20 µs. */
+/** The ranks are computed again after this many victims. */
 const VICTIMS_PER_UPDATE = 256
 /** The density of a cell without hits, so that its rank is finite. */
 const MIN_DENSITY = 1e-4

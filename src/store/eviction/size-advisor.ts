@@ -64,7 +64,7 @@ export class SizeAdvisor {
   onEvicted(hash: number, entries: number, nowMs: number): boolean {
     this.#evictedMs = nowMs
     if (this.#threshold === 0 || entries > 2 * this.#entries || 2 * entries < this.#entries) this.#resample(entries)
-    return hash < this.#threshold
+    return this.isSampled(hash)
   }
 
   add(hash: number, key: EvictedKey, memoryBytes: number, nowMs: number): void {
@@ -91,7 +91,7 @@ export class SizeAdvisor {
 
   /** The key has a new value or tombstone. */
   onWritten(hash: number): void {
-    if (hash < this.#threshold) for (const queue of this.#queues) remove(queue, hash)
+    if (this.isSampled(hash)) for (const queue of this.#queues) remove(queue, hash)
   }
 
   isSampled(hash: number): boolean {
@@ -110,7 +110,7 @@ export class SizeAdvisor {
   /** Must be called now and then. Begins a new period if the last one has had enough misses. */
   tick(nowMs: number): void {
     if (this.#sinceMs === null) this.#sinceMs = this.#periodMs = nowMs
-    if (this.misses * this.#share < 2 * ADVICE_MISSES || Math.abs(nowMs - this.#periodMs) < ADVICE_PERIOD_MS) return
+    if (this.misses * this.#share < ADVICE_MISSES || Math.abs(nowMs - this.#periodMs) < ADVICE_PERIOD_MS) return
     this.#periodMs = nowMs
     this.#sinceMs = (this.#sinceMs + nowMs) / 2
     this.hits /= 2
