@@ -25,7 +25,9 @@ const COMPACT_BYTES = 64
 const KEY_AT = 2
 const USAGE_OPTIONS_AT = 3
 
-const NO_FREQUENCY = 'ERR An LFU maxmemory policy is not selected, access frequency not tracked.'
+const NO_FREQUENCY =
+  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. ' +
+  'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
 
 const collection = new Collection()
 

@@ -16,7 +16,7 @@ import { errorText } from '../outcome-reply.ts'
 
 /** Limit for the watched keys of one client. */
 const MAX_WATCHES = 10_000
-/** Requests of one WATCH that wait for other members. Each takes about a KiB. */
+/** Limit for the requests of one WATCH that wait for other members. */
 const WATCHES_IN_FLIGHT = 128
 const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
 
