@@ -502,7 +502,7 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   #uncover(slot: number): void {
-    this.#streams.release(slot)
+    this.#streams.end(slot)
     if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 

@@ -112,6 +112,34 @@ test('if the substitute stops, the next member gets the missed writes', () => {
   scene.assertCrashUndoesNothing()
 })
 
+test('a write that only a temporary replica has confirmed survives, also if that replica was released', () => {
+  const run = cluster({ nodes: 3, seed: 1 })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(7000)
+  const slot = slotOf(Buffer.from('key'))
+  const isInSync = ({ node }: Instance): boolean => node.internals.replication.isInSync(slot)
+  const instances = [...run.instances.values()]
+  const primary = instances.find(({ node }) => node.isPrimary(slot)) as Instance
+  const { name } = instances.find((instance) => instance !== primary && isInSync(instance)) as Instance
+  run.kill(name)
+  run.clock.advance(4000)
+  const replica = run.start(name)
+  run.runUntil(() => isInSync(replica), 10_000, 'the replica to be in sync', 1)
+  run.clock.advance(100)
+  run.network.cut(primary.host, replica.host)
+  run.network.cut(replica.host, primary.host)
+  const written = ask(primary.node.cache, setOf('key', 'confirmed', { ack: AckMode.Replica }))
+  run.clock.advance(1500)
+  assert.is(written.state, 'done')
+  run.kill(primary.name)
+  run.clock.advance(5000)
+  const read = ask(replica.node.cache, getOf('key'))
+  run.runUntil(() => read.state !== 'pending', 10_000, 'the response')
+  assert.is(read.told?.entry?.value, 'confirmed')
+  run.close()
+})
+
 test('if the backlog of the silent replica overflows, another member gets the whole slot', () => {
   const scene = new Scene(3)
   const large = Buffer.alloc(1024 * 1024)

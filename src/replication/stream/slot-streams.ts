@@ -19,6 +19,8 @@ export class SlotStreams {
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
   /** By slot: the term under which the stream covers it. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  /** By slot: the position at which its last stream ended. */
+  readonly #endedAt: Stamp[] = new Array(SLOT_COUNT).fill(ZERO_STAMP)
   /** By slot: the entries with these ms or more have come from the stream. */
   readonly #streamedFromMs = new Float64Array(SLOT_COUNT)
   /** By slot: when it became in sync through a transfer whose new owner has not streamed yet. */
@@ -38,10 +40,21 @@ export class SlotStreams {
     this.#terms[slot] = term
   }
 
-  /** No stream covers the slot. */
+  /** No stream covers the slot, and this member has no copy of another member's slot. */
   release(slot: number): void {
     this.#streams[slot] = null
     this.#terms[slot] = null
+    this.#endedAt[slot] = ZERO_STAMP
+  }
+
+  /**
+   * The stream of the slot has ended. The copy keeps its position, because it may have confirmed
+   * writes that have not reached the other replicas. A failover then fetches them.
+   */
+  end(slot: number): void {
+    const position = this.position(slot)
+    this.release(slot)
+    this.#endedAt[slot] = position
   }
 
   /** The stream that covers the slot, perhaps under an earlier term. */
@@ -71,7 +84,7 @@ export class SlotStreams {
 
   /** The copy has every entry below this stamp that its last stream has covered. */
   position(slot: number): Stamp {
-    return this.last(slot)?.position ?? ZERO_STAMP
+    return this.last(slot)?.position ?? (this.#endedAt[slot] as Stamp)
   }
 
   /**
