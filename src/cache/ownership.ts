@@ -48,6 +48,8 @@ export interface SlotOwnership {
    * without an in-sync copy.
    */
   mayBeBehind(slot: number): boolean
+  /** Whether this member hears less than half of the members. */
+  readonly isInMinority: boolean
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
   /** Whether this member knows the time of its cluster and an owner of each slot. */

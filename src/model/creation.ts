@@ -9,8 +9,9 @@
  *
  * A primary that may lack writes of its slot can only guess that a key is absent. The milliseconds
  * of such a creation are negative. A guess therefore loses against every other entry, and against
- * an earlier guess. Its change of a value that it has counts as old as that value (`baseMs`), and
- * loses against the changes that it has missed.
+ * an earlier guess. Its change of a value that it has counts as old as that value, its *base*, and
+ * loses against the changes that it has missed. Both sides of a partition can be behind, so each
+ * change outside a minority advances the base by one count.
  */
 import { AT_VERSION, type Entry } from './entry.ts'
 import { compareVersions } from './version.ts'
@@ -28,6 +29,10 @@ export function baseMsOf({ baseMs, ms }: Entry): number {
   return baseMs === AT_VERSION ? ms : baseMs
 }
 
+export function baseCounterOf({ baseMs, baseCounter, counter }: Entry): number {
+  return baseMs === AT_VERSION ? counter : baseCounter
+}
+
 /** Gives `entry` the creation stamp of `source`, which may be the same object. */
 export function keepCreation(entry: Entry, source: Entry): void {
   entry.createdCounter = creationCounter(source)
@@ -40,6 +45,7 @@ export function compareEntries(a: Entry, b: Entry): number {
     creationMs(a) - creationMs(b) ||
     creationCounter(a) - creationCounter(b) ||
     baseMsOf(a) - baseMsOf(b) ||
+    baseCounterOf(a) - baseCounterOf(b) ||
     compareVersions(a, b)
   )
 }

@@ -136,14 +136,14 @@ export function keyEndAt(buffer: Buffer, keyStart: number): number {
   return keyStart + (((buffer[keyStart - 2] as number) << 8) | (buffer[keyStart - 1] as number))
 }
 
-function encodeCreation(writer: ByteWriter, { createdMs, createdCounter, baseMs }: Entry): void {
+function encodeCreation(writer: ByteWriter, { createdMs, createdCounter, baseMs, baseCounter }: Entry): void {
   const at = writer.claim(STAMP_BYTES + 1)
   const { buffer } = writer
   putMs(buffer, at, createdMs < 0 ? GUESS - createdMs : createdMs)
   buffer[at + 6] = createdCounter >>> 8
   buffer[at + 7] = createdCounter
   buffer[at + 8] = baseMs === AT_VERSION ? 0 : 1
-  if (baseMs !== AT_VERSION) writer.u48(baseMs)
+  if (baseMs !== AT_VERSION) writer.u48(baseMs).u16(baseCounter)
 }
 
 function decodeCreation(reader: ByteReader, into: Entry): void {
@@ -152,7 +152,10 @@ function decodeCreation(reader: ByteReader, into: Entry): void {
   const ms = msAt(buffer, at)
   into.createdMs = ms >= GUESS ? GUESS - ms : ms
   into.createdCounter = ((buffer[at + 6] as number) << 8) | (buffer[at + 7] as number)
-  if (buffer[at + 8] !== 0) into.baseMs = reader.u48()
+  if (buffer[at + 8] !== 0) {
+    into.baseMs = reader.u48()
+    into.baseCounter = reader.u16()
+  }
   // No later write of the key could replace such an entry.
   if (Math.max(into.createdMs, into.baseMs) > into.ms)
     throw new MalformedError('an entry that was created after its version')

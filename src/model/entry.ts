@@ -31,10 +31,11 @@ export class Entry extends Item {
   createdMs: number = AT_VERSION
   createdCounter = 0
   /**
-   * For a change by a primary that may be behind: the milliseconds of the last version that it can
-   * rely on. Otherwise `AT_VERSION`.
+   * The base stamp of a change by a primary that may be behind (`creation.ts`). Otherwise
+   * `AT_VERSION`.
    */
   baseMs: number = AT_VERSION
+  baseCounter = 0
   /**
    * What observers are told of this write. Neither stored nor encoded.
    */
@@ -66,6 +67,7 @@ export class Entry extends Item {
     copy.createdMs = this.createdMs
     copy.createdCounter = this.createdCounter
     copy.baseMs = this.baseMs
+    copy.baseCounter = this.baseCounter
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)

@@ -321,6 +321,10 @@ export class Replication {
     return this.#context.clock.turn() < this.#mergeUntilMs
   }
 
+  get isInMinority(): boolean {
+    return !this.#hearsHalf
+  }
+
   /** Whether this primary may lack writes of the slot. */
   mayBeBehind(slot: number): boolean {
     if (!this.#hearsHalf) return true

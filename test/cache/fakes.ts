@@ -144,6 +144,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   hasUnconfirmedSlots = false
   wasPaused = false
   mayMerge = false
+  isInMinority = false
   mayBeBehind = (_slot: number): boolean => false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()

@@ -62,7 +62,8 @@ test('a creation stamp takes nine bytes, also for a guess, and must not be later
     const entry = { ...SAMPLE, created: { ms, counter: 300 } }
     assert.equal(decode(entry), entry)
     assert.is(encode(entry).length, encode(SAMPLE).length + 9)
-    assert.equal(decode({ ...entry, baseMs: SAMPLE.ms - 1 }), { ...entry, baseMs: SAMPLE.ms - 1 })
+    const changed = { ...entry, base: { ms: SAMPLE.ms - 1, counter: 400 } }
+    assert.equal(decode(changed), changed)
   }
   assert.throws(() => decode({ ...SAMPLE, created: { ms: SAMPLE.ms + 1, counter: 0 } }), /created after/)
 })

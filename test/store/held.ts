@@ -14,7 +14,7 @@ export interface Held extends Version {
   readonly expiresAtMs: number
   /** Missing if the version is the creation stamp. */
   readonly created?: Stamp
-  readonly baseMs?: number
+  readonly base?: Stamp
 }
 
 export function latin1(text: string): Buffer {
@@ -38,7 +38,8 @@ export function fill(entry: Entry, held: Held): Entry {
   entry.expiresAtMs = held.expiresAtMs
   entry.createdMs = held.created?.ms ?? AT_VERSION
   entry.createdCounter = held.created?.counter ?? 0
-  entry.baseMs = held.baseMs ?? AT_VERSION
+  entry.baseMs = held.base?.ms ?? AT_VERSION
+  entry.baseCounter = held.base?.counter ?? 0
   return entry
 }
 
@@ -54,7 +55,7 @@ export function read(entry: Entry): Held {
     counter: entry.counter,
     writer: entry.writer,
     ...(entry.createdMs === AT_VERSION ? {} : { created: { ms: entry.createdMs, counter: entry.createdCounter } }),
-    ...(entry.baseMs === AT_VERSION ? {} : { baseMs: entry.baseMs }),
+    ...(entry.baseMs === AT_VERSION ? {} : { base: { ms: entry.baseMs, counter: entry.baseCounter } }),
   }
 }
 

@@ -580,7 +580,7 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
           ...(of.created && {
             created: { ms: of.created.sign * (version.ms - 1 - of.created.agoMs), counter: of.created.counter },
           }),
-          ...(of.created?.hasBase && { baseMs: version.ms - 1 }),
+          ...(of.created?.hasBase && { base: { ms: version.ms - 1, counter: version.ms % 3 } }),
         })
       },
     ),

@@ -377,7 +377,7 @@ export class Trial {
     else if (empty === 'dropSlot') for (const slot of this.#slots) this.dropSlot(slot)
     else if (empty === 'drop') for (const held of [...this.held.values()]) this.drop(held.key, held)
     else {
-      for (const { created: _, baseMs: __, ...held } of [...this.held.values()]) {
+      for (const { created: _, base: __, ...held } of [...this.held.values()]) {
         this.apply({
           ...held,
           value: '',
@@ -427,7 +427,7 @@ export class Trial {
       old === undefined
         ? 1
         : compareStamps(next.created ?? next, old.created ?? old) ||
-          (next.baseMs ?? next.ms) - (old.baseMs ?? old.ms) ||
+          compareStamps(next.base ?? next, old.base ?? old) ||
           compareVersions(next, old)
     const before = this.#displaced
     this.#doing = { what: 'apply', key }

@@ -69,6 +69,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       acceptsWrites: () => true,
       wasPaused: false,
       mayMerge: false,
+      isInMinority: false,
       mayBeBehind: () => false,
       staleMs: () => Number.POSITIVE_INFINITY,
       refreshCopy: () => {},

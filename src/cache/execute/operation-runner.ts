@@ -69,7 +69,7 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
+type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
@@ -645,7 +645,8 @@ export class OperationRunner {
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
     const basis = basisOf(operation, entry)
     const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
-    setCreation(entry, basis, replaced, this.state.nowMs, isBehind)
+    const trust = isBehind ? (this.#ownership.isInMinority ? 'behind in a minority' : 'behind') : 'current'
+    setCreation(entry, basis, replaced, this.state.nowMs, trust)
     // Another copy may have an older value that lasts longer.
     entry.needsTombstone =
       entry.expiresAtMs !== NEVER && (this.#ownership.mayMerge || this.#ownership.mayBeBehind(slot))

@@ -2,7 +2,7 @@
  * Write basis: how far a write depends on what it has found under its key, and the creation stamp
  * that follows from that (`model/creation.ts`).
  */
-import { baseMsOf, keepCreation } from '../../model/creation.ts'
+import { baseCounterOf, baseMsOf, keepCreation } from '../../model/creation.ts'
 import { AT_VERSION, type Entry } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import { Condition, Flag, Op, type Operation } from '../operation.ts'
@@ -14,6 +14,9 @@ import { Condition, Flag, Op, type Operation } from '../operation.ts'
  * - `value`: it changes the value or its expiry.
  */
 type Basis = 'nothing' | 'check' | 'value'
+
+/** Whether the primary has all writes of the slot, and if it may not, on which side it is. */
+export type CopyTrust = 'current' | 'behind' | 'behind in a minority'
 
 /** The basis of the entry that an operation writes. */
 export function basisOf({ code, condition, flags }: Operation, entry: Entry): Basis {
@@ -45,11 +48,12 @@ export class KeysRead {
 
 /**
  * Sets the creation stamp and the base of an entry that has its version. `stored` is what it
- * replaces, live or not. `isBehind`: the primary may lack writes of the slot.
+ * replaces, live or not.
  */
-export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, nowMs: number, isBehind: boolean): void {
+export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, nowMs: number, trust: CopyTrust): void {
   entry.createdMs = entry.baseMs = AT_VERSION
   if (basis === 'nothing') return
+  const isBehind = trust !== 'current'
   const isLive = stored?.isLive(nowMs) === true
   if (!isLive && !isBehind) {
     // Changes usually follow. The first one would have to move the entry to add the stamp.
@@ -62,8 +66,14 @@ export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, no
     return
   }
   keepCreation(entry, stored)
-  if (isBehind) entry.baseMs = baseMsOf(stored)
+  if (isBehind) setBase(entry, stored, trust === 'behind' ? 1 : 0)
   if (basis === 'value' || !isLive) return
   if (entry.createdCounter === MAX_COUNTER) entry.createdMs++
   entry.createdCounter = (entry.createdCounter + 1) & MAX_COUNTER
+}
+
+function setBase(entry: Entry, stored: Entry, step: number): void {
+  const counter = baseCounterOf(stored) + step
+  entry.baseMs = baseMsOf(stored) + (counter > MAX_COUNTER ? 1 : 0)
+  entry.baseCounter = counter & MAX_COUNTER
 }

@@ -28,7 +28,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 export class LockedEntries
   implements
     Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
-    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
+    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'>
 {
   readonly commands: RemoteCommands = new RemoteCommands()
   /** The declared keys, as latin1. */
@@ -51,13 +51,16 @@ export class LockedEntries
   }
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
-  readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
+  readonly #ownership: Pick<SlotOwnership, 'mayMerge' | 'isInMinority'>
   readonly #behind = new Set<number>()
   #hasLeases = false
   /** The time of this run, in ms since 1970. */
   nowMs = 0
 
-  constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'mayMerge'>) {
+  constructor(
+    { rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>,
+    ownership: Pick<SlotOwnership, 'mayMerge' | 'isInMinority'>,
+  ) {
     this.rules = rules
     this.tagRules = tagRules
     this.#ownership = ownership
@@ -65,6 +68,10 @@ export class LockedEntries
 
   get mayMerge(): boolean {
     return this.#ownership.mayMerge
+  }
+
+  get isInMinority(): boolean {
+    return this.#ownership.isInMinority
   }
 
   mayBeBehind(slot: number): boolean {

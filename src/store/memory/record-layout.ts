@@ -7,13 +7,13 @@
  * or a tombstone) has four more: the expiry (low, high with a flag) and its neighbours in the
  * expiry wheel. The bytes of key and value follow.
  *
- * If the creation stamp is not the version, it follows in the next two words, and so does
- * `Entry.baseMs`. Tags come last: their
- * number and the length of their list, a link of the tag index for each tag, and the list.
+ * If the creation stamp is not the version, it follows in the next two words, and so does the base
+ * stamp. Tags come last: their number and the length of their list, a link of the tag index for
+ * each tag, and the list.
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { baseMsOf, creationCounter, creationMs } from '../../model/creation.ts'
+import { baseCounterOf, baseMsOf, creationCounter, creationMs } from '../../model/creation.ts'
 import { AT_VERSION, type Entry, isCollection, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
@@ -367,10 +367,12 @@ export class RecordLayout {
       const words = this.wordsOf(address)
       const at = this.#afterValue(address)
       const ms = this.msOf(address)
+      const counter = this.counterOf(address)
       const order =
         (stamps === 0 ? ms : stampMsAt(words, at)) - creationMs(entry) ||
-        (stamps === 0 ? this.counterOf(address) : (words[at + 1] as number) & 0xffff) - creationCounter(entry) ||
-        (stamps === MAX_STAMPS ? stampMsAt(words, at + STAMP_WORDS) : ms) - baseMsOf(entry)
+        (stamps === 0 ? counter : stampCounterAt(words, at)) - creationCounter(entry) ||
+        (stamps === MAX_STAMPS ? stampMsAt(words, at + STAMP_WORDS) : ms) - baseMsOf(entry) ||
+        (stamps === MAX_STAMPS ? stampCounterAt(words, at + STAMP_WORDS) : counter) - baseCounterOf(entry)
       if (order !== 0) return order
     }
     return this.compareVersion(address, entry.ms, entry.counter, entry.writer)
@@ -508,16 +510,19 @@ function stampBytes(entry: Entry): number {
   return 4 * STAMP_WORDS * (isCollection(entry.kind) ? MAX_STAMPS : stampsOf(entry))
 }
 
-function putStamps(words: Uint32Array, valueEnd: number, { createdMs, createdCounter, baseMs }: Entry): void {
-  putStamp(words, wordAfter(valueEnd), createdMs, createdCounter)
-  if (baseMs !== AT_VERSION) putStamp(words, wordAfter(valueEnd) + STAMP_WORDS, baseMs, 0)
+function putStamps(words: Uint32Array, valueEnd: number, entry: Entry): void {
+  const at = wordAfter(valueEnd)
+  putStamp(words, at, entry.createdMs, entry.createdCounter)
+  if (entry.baseMs !== AT_VERSION) putStamp(words, at + STAMP_WORDS, entry.baseMs, entry.baseCounter)
 }
 
 function readStamps(words: Uint32Array, stamps: number, into: Entry): void {
   const at = wordAfter(into.valueEnd)
   into.createdMs = stampMsAt(words, at)
-  into.createdCounter = (words[at + 1] as number) & 0xffff
-  if (stamps === MAX_STAMPS) into.baseMs = stampMsAt(words, at + STAMP_WORDS)
+  into.createdCounter = stampCounterAt(words, at)
+  if (stamps !== MAX_STAMPS) return
+  into.baseMs = stampMsAt(words, at + STAMP_WORDS)
+  into.baseCounter = stampCounterAt(words, at + STAMP_WORDS)
 }
 
 /** The low 32 bits of the milliseconds, then their signed high 16 bits and the counter. */
@@ -528,6 +533,10 @@ function putStamp(words: Uint32Array, at: number, ms: number, counter: number): 
 
 function stampMsAt(words: Uint32Array, at: number): number {
   return ((words[at + 1] as number) >> 16) * 2 ** 32 + (words[at] as number)
+}
+
+function stampCounterAt(words: Uint32Array, at: number): number {
+  return (words[at + 1] as number) & 0xffff
 }
 
 /** Whether the entry is removed after some time. */
