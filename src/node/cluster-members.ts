@@ -125,6 +125,7 @@ export class ClusterMembers implements Members {
       confirmedGone,
       missing: this.#ring.missing(nowMs),
       expected: this.unknown(),
+      isScaledDown: (name) => this.#ring.isUnwanted(name),
       runningCount: this.#snapshot.candidates.filter(({ isStopped }) => !isStopped).length,
       replicas: this.#options.replicas,
       // Only gossip counts, because members hear from Kubernetes at different times. An absent

@@ -62,9 +62,13 @@ export class RingMembers {
     return untilMs
   }
 
-  /** Sets which names Kubernetes expects. Only absent names are checked. */
+  /** Sets which names Kubernetes expects. Live members stay on the ring all the same. */
   setExpectedMembers(unwanted: (name: string) => boolean): void {
     this.#unwanted = unwanted
+  }
+
+  isUnwanted(name: string): boolean {
+    return this.#unwanted(name)
   }
 
   /** The absent member is confirmed gone. */

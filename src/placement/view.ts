@@ -29,6 +29,8 @@ export interface ViewInput {
   readonly missing?: Iterable<string>
   /** Other names that are expected and may be running, met or not. Default: none. */
   readonly expected?: Iterable<string>
+  /** Whether Kubernetes has scaled the name down. It then counts for no quorum. Default: never. */
+  readonly isScaledDown?: (name: string) => boolean
   /** R: number of copies in addition to the primary. */
   readonly replicas: number
   /** The last zone of each name, empty for none. Default: no zones. */
@@ -67,7 +69,7 @@ export class ClusterView {
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)
     // Missing members count, so that a minority does not become a majority by waiting.
-    const met = new Set([...this.ring.names, ...(input.missing ?? [])])
+    const met = new Set([...this.ring.names, ...(input.missing ?? [])].filter((name) => !input.isScaledDown?.(name)))
     const { counted, present } = this.#count(met)
     const all = this.#count(new Set([...met, ...(input.expected ?? [])]))
     this.size = Math.max(all.counted, input.runningCount ?? 0)

@@ -277,6 +277,13 @@ test('members that have lost their place count for majority decisions', () => {
   assert.not(new ClusterView({ ...input, missing: ['c'], confirmedGone: ['c'] }).isMinority)
 })
 
+test('a live member that is scaled down does not make a minority half of the cluster', () => {
+  const present = ['a', 'd'].map((name) => ({ name, generation: 1, leaving: false }))
+  const input = { ringNames: ['a', 'b', 'c', 'd'], present, confirmedGone: [], replicas: 1 }
+  assert.is(new ClusterView(input).quorum(), 'half')
+  assert.is(new ClusterView({ ...input, isScaledDown: (name) => name === 'd' }).quorum(), 'few')
+})
+
 test('expected members that were never met count for a quorum, but do not make failovers wait', () => {
   const present = ['a', 'b'].map((name) => ({ name, generation: 1, leaving: false }))
   const input = { ringNames: ['a', 'b'], present, confirmedGone: [], replicas: 1 }
