@@ -272,9 +272,10 @@ export class Exemptions {
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    // The second member had evicted the change, and has lost the record of that with its volume.
+    // The second member had evicted the change, and has lost the record of that, which it
+    // keeps in memory or on its volume.
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
-    const isForgotten = this.#timeline.hasLostVolume && this.#wasEvicted(history.key, since)
+    const isForgotten = (!this.#plan.disks || this.#timeline.hasLostVolume) && this.#wasEvicted(history.key, since)
     const isSecond = ({ atMs, unrecoveredMs }: End): boolean => unrecoveredMs >= since.fromMs && atMs <= since.toMs
     return isForgotten && this.#timeline.ends.some(isSecond) ? 'two failures' : null
   }
