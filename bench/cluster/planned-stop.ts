@@ -3,6 +3,7 @@
  * keys of its slots through the other members. The results are the longest response time, failed
  * writes, and lost writes.
  */
+import { setTimeout as pause } from 'node:timers/promises'
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
 import type { RawClient } from '../../test/support/raw-resp.ts'
 import { until } from '../../test/support/until.ts'
@@ -15,7 +16,8 @@ const STOPS = 6
 const QUICK_STOPS = 2
 const PAUSE_GOAL_MS = 50
 const RETURN_MS = 60_000
-const WARM_WRITES = 200
+/** V8 compiles the path of a request in this time. */
+const WARM_MS = 3000
 
 export async function measurePlannedStop(quick: boolean): Promise<Figure[]> {
   return withMembers({ hosts: HOSTS }, async (members) => {
@@ -37,7 +39,7 @@ export async function measurePlannedStop(quick: boolean): Promise<Figure[]> {
       },
       {
         what: 'planned stop: longest response time for a transferred slot',
-        measured: milliseconds(longest),
+        measured: `${milliseconds(longest)}. Each stop: ${stops.map(({ longestMs }) => Math.round(longestMs)).join(', ')}`,
         goal: `<= ${PAUSE_GOAL_MS} ms`,
         met: longest <= PAUSE_GOAL_MS,
       },
@@ -65,7 +67,7 @@ async function stopOne(members: NetworkedMembers, host: number, round: number): 
     keys.map(async (key, i) => new Writer(await lineTo(members, others[i % others.length] as number), key)),
   )
   try {
-    await until(() => clients.every(({ writes }) => writes > WARM_WRITES), 'the writers to run', RETURN_MS)
+    await pause(WARM_MS)
     for (const client of clients) client.longestMs = 0
     members.signal(host, 'SIGTERM')
     const code = await members.ended(host)
