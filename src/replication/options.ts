@@ -39,6 +39,11 @@ export const QUIET_REVIEW_MS = 5000
  * Period of searches for slots that another member should own. A stopping member uses each tick.
  */
 export const OFFER_SCAN_MS = 250
+/**
+ * Time from the start of a stop to its first transfer. The others replace the stopping member as a
+ * replica meanwhile. Lower: the requests of the first transfer also wait for that work.
+ */
+export const LEAVE_NOTICE_MS = 200
 
 // Calls to other members
 

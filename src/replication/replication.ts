@@ -38,6 +38,7 @@ import {
   FULL_OWNER_MS,
   IN_SYNC_BEFORE_DELETE_MS,
   ISOLATED_MS,
+  LEAVE_NOTICE_MS,
   MERGE_MS,
   OFFER_SCAN_MS,
   QUIET_REVIEW_MS,
@@ -101,6 +102,8 @@ export class Replication {
   readonly #lease: MajorityLease
   #view = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
   #leaving = false
+  /** In ms of the clock. */
+  #offersFromMs = 0
   #closed = false
   readonly #announceRoutesSoon: () => void
   /** A term or a role of this member has changed since the last `routesChanged`. */
@@ -523,6 +526,7 @@ export class Replication {
 
   /** This member begins to transfer its slots away. */
   leave(): void {
+    if (!this.#leaving) this.#offersFromMs = this.#context.clock.now() + LEAVE_NOTICE_MS
     this.#leaving = true
     this.#replicas.markDirty()
   }
@@ -602,8 +606,8 @@ export class Replication {
     for (const sender of this.#replicas.all())
       if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     this.#transfer.checkPending(nowMs)
-    if ((this.#leaving && !this.#transfer.isPending) || (reviewsSlots && isDue(OFFER_SCAN_MS)))
-      this.#transfer.offer(nowMs)
+    const isOfferDue = (this.#leaving && !this.#transfer.isPending) || (reviewsSlots && isDue(OFFER_SCAN_MS))
+    if (isOfferDue && nowMs >= this.#offersFromMs) this.#transfer.offer(nowMs)
     const isObserved = this.#changes.observes || this.#changes.isObserved
     if (nowMs - this.#changedMs < FAST_TICKS_MS || isObserved || partition === 'refuse') return TICK_MS
     const delayMs = untilNext(clock, QUIET_TICK_MS)

@@ -211,11 +211,20 @@ export class Replicas {
    * preference order that is in sync.
    */
   transferTargets(nowMs: number): Map<string, SlotSet> {
+    const { table, view } = this.#context
     const targets = new Map<string, SlotSet>()
-    for (const slot of this.#context.table.primarySet()) {
-      const target = this.#target(slot, nowMs)
-      if (target !== undefined) addToGroup(targets, target, slot)
+    const seen = new SlotSet()
+    const shared = new SlotSet()
+    for (const [name, sender] of this.#senders) {
+      if (!view().isAvailable(name) || !view().ring.names.includes(name) || !sender.isInTime(nowMs)) continue
+      const slots = table.primarySet().retainAll(sender.inSyncSlots)
+      shared.addAll(slots.copy().retainAll(seen))
+      seen.addAll(slots)
+      targets.set(name, slots)
     }
+    // Most slots have one replica, and need no look at the ring.
+    for (const slots of targets.values()) slots.removeAll(shared)
+    for (const slot of shared) addToGroup(targets, this.#target(slot, nowMs) as string, slot)
     return targets
   }
 

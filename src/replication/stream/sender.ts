@@ -229,7 +229,7 @@ export class ReplicationSender {
   /** Updates `isSilent`. Returns whether it has changed. */
   noteSilence(nowMs: number): boolean {
     const wasSilent = this.isSilent
-    this.isSilent = wasSilent ? !this.#isInTime(nowMs) : this.silentMs(nowMs) > SILENT_MS
+    this.isSilent = wasSilent ? !this.isInTime(nowMs) : this.silentMs(nowMs) > SILENT_MS
     return this.isSilent !== wasSilent
   }
 
@@ -350,10 +350,11 @@ export class ReplicationSender {
    * second.
    */
   inSync(slot: number, nowMs: number): boolean {
-    return this.#states[slot] === ReplicaState.InSync && this.#isInTime(nowMs)
+    return this.#states[slot] === ReplicaState.InSync && this.isInTime(nowMs)
   }
 
-  #isInTime(nowMs: number): boolean {
+  /** Whether the replica has acknowledged everything older than one second. */
+  isInTime(nowMs: number): boolean {
     if (nowMs - this.heardMs >= IN_SYNC_MS) return false
     const [oldest] = this.#waiting
     return oldest === undefined || nowMs - oldest.sinceMs < IN_SYNC_MS
