@@ -227,7 +227,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return',
       },
     ],
-    seed: 19,
+    seed: 4,
   },
   'every-term-has-quorum': {
     consequence: 'an isolated member takes quorum terms, which later depose the primaries of the majority',
@@ -426,7 +426,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (!isLive) {',
       },
     ],
-    seed: 12,
+    seed: 26,
   },
   'outdated-change-wins': {
     consequence: 'the change of an outdated value replaces the confirmed changes of the majority',
