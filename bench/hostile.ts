@@ -1,13 +1,15 @@
 /**
  * Checks the default size of the store: three members have the options that a container limit gives
  * them. They are filled, and one of them is attacked in all ways of `hostile-clients.ts`: first one
- * after the other, then all at once.
+ * after the other, then all at once. They run the bundle, as the image does: the source needs more.
  */
 import { setMaxListeners } from 'node:events'
+import { join } from 'node:path'
 import { readMachine } from '../src/config/machine.ts'
 import { readOptions } from '../src/config/options.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { RawClient } from '../test/support/raw-resp.ts'
+import { runProgram } from './children.ts'
 import { ATTACKS, type Attack } from './hostile-clients.ts'
 import { Loader, REDIS } from './loader.ts'
 import { BOTH_CORES, HOST } from './machine.ts'
@@ -15,7 +17,10 @@ import type { Section } from './report.ts'
 import type { Plan } from './rounds.ts'
 import type { ServerProcess } from './server-process.ts'
 import { jackdawMembers } from './servers.ts'
+import { temporaryFolder } from './temporary-folder.ts'
 
+const BUNDLE = new URL('../scripts/bundle.ts', import.meta.url).pathname
+const BUNDLE_MS = 60_000
 const MIB = 2 ** 20
 const LIMITS_MIB = [512, 768, 4096]
 /** As in `Dockerfile`. */
@@ -25,8 +30,11 @@ const VALUE = 'x'.repeat(8000)
 const FILL_SHARE = 1.6
 
 export async function measureHostile({ quick }: Plan): Promise<Section> {
+  const folder = temporaryFolder('bundle')
+  await runProgram(process.execPath, [BUNDLE, folder], BUNDLE_MS)
   const rows: string[][] = []
-  for (const limitMib of quick ? LIMITS_MIB.slice(0, 1) : LIMITS_MIB) rows.push(await attack(limitMib, quick ? 6 : 10))
+  for (const limitMib of quick ? LIMITS_MIB.slice(0, 1) : LIMITS_MIB)
+    rows.push(await attack(join(folder, 'dist/main.js'), limitMib, quick ? 6 : 10))
   return {
     title: 'A full pod under hostile clients',
     text: `The resident memory of the attacked one of three members, in MiB. Bold figures are above the limit. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,
@@ -36,7 +44,7 @@ export async function measureHostile({ quick }: Plan): Promise<Section> {
   }
 }
 
-async function attack(limitMib: number, seconds: number): Promise<string[]> {
+async function attack(main: string, limitMib: number, seconds: number): Promise<string[]> {
   console.error(`hostile: ${limitMib} MiB`)
   const { maxMemoryBytes, maxClients } = readOptions([], {}, { ...readMachine(), memoryLimitBytes: limitMib * MIB })
   const [text, grpc] = (await freePorts(2)) as [number, number]
@@ -44,6 +52,7 @@ async function attack(limitMib: number, seconds: number): Promise<string[]> {
     3,
     { 'max-memory-bytes': maxMemoryBytes, 'max-clients': maxClients },
     {
+      main,
       cores: BOTH_CORES,
       first: { 'text-port': text, 'grpc-port': grpc },
       nodeFlags: [`--max-old-space-size=${limitMib * HEAP_SHARE}`],

@@ -83,6 +83,7 @@ export class ServerProcess {
   }
 
   #statusBytes(field: string): number {
+    if (!this.#child.running) throw new Error(`the server has ended: ${this.#child.lastWords}`)
     const status = readFileSync(`/proc/${this.#child.pid}/status`, 'utf8')
     return Number(new RegExp(`^${field}:\\s*(\\d+) kB$`, 'm').exec(status)?.[1]) * KIB
   }

@@ -48,6 +48,8 @@ interface MemberPlan {
   /** Further flags of the first member. */
   readonly first?: Flags
   readonly nodeFlags?: readonly string[]
+  /** The program. Default: the source. */
+  readonly main?: string
 }
 
 /** The members of a cluster. Their `port` is that of RESP. */
@@ -76,7 +78,7 @@ function startMember(
   client: 'resp' | 'http',
   [http, resp, admin]: MemberPorts,
   given: Flags,
-  { cores, nodeFlags = [] }: MemberPlan = {},
+  { cores, nodeFlags = [], main = MAIN }: MemberPlan = {},
 ): Promise<ServerProcess> {
   const flags = {
     name: 'jackdaw-0',
@@ -101,7 +103,7 @@ function startMember(
       process.execPath,
       ...NODE_FLAGS,
       ...nodeFlags,
-      MAIN,
+      main,
       ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
     ],
     port: client === 'resp' ? resp : http,
