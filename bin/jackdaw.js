@@ -1,9 +1,10 @@
 #!/usr/bin/env node
 /**
- * The command `jackdaw`. The program is TypeScript, which a new enough Node.js runs by itself; an older one starts the one that came as a dependency.
+ * The command `jackdaw`. The program is TypeScript, which a new enough Node.js runs by itself. An
+ * older one starts the one that came as a dependency.
  */
 import { spawn } from 'node:child_process'
-import { createRequire } from 'node:module'
+import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 
@@ -12,7 +13,8 @@ const main = new URL('../src/cli/main.ts', import.meta.url)
 if (process.features.typescript) {
   await import(main.href)
 } else {
-  const node = createRequire(import.meta.url).resolve('node/bin/node')
+  const node = fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url))
+  if (!existsSync(node)) await import('../scripts/require-node.js')
   const child = spawn(node, [fileURLToPath(main), ...process.argv.slice(2)], { stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'])
     process.on(signal, () => child.kill(signal))
