@@ -1,0 +1,46 @@
+name: release
+
+on:
+  push:
+    tags: ['v*']
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+
+  publish:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          registry-url: https://registry.npmjs.org
+      - uses: azure/setup-helm@v4
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      # The names of images are in lower case.
+      - run: echo "OWNER=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_ENV"
+      - run: npm ci
+      - run: scripts/release.sh "$GITHUB_REF_NAME" "$OWNER/jackdaw" "$RUNNER_TEMP/release"
+      - name: Publish the image
+        run: docker buildx build --platform linux/amd64,linux/arm64 --tag "$OWNER/jackdaw:${GITHUB_REF_NAME#v}" --push .
+      - name: Publish the chart
+        run: helm push "$RUNNER_TEMP/release/jackdaw-${GITHUB_REF_NAME#v}.tgz" "oci://$OWNER/charts"
+      - name: Publish the client
+        run: npm publish "$RUNNER_TEMP/release/jackdaw-client-${GITHUB_REF_NAME#v}.tgz"
+        env:
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
