@@ -17,7 +17,7 @@ LABEL org.opencontainers.image.title="Jackdaw" \
 # Entries are stored outside the JavaScript heap (maxMemoryBytes). scripts/node-flags.ts explains the
 # flags, and the variables that let released memory go back to the system.
 ENV NODE_ENV=production \
-    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1" \
+    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc" \
     MALLOC_MMAP_THRESHOLD_=2097152 \
     MALLOC_TRIM_THRESHOLD_=16777216 \
     JACKDAW_HOST="*" \

@@ -11,16 +11,8 @@
  * With `--expose-gc`, the server can start collections for large values (src/lib/garbage.ts).
  * V8 counts their buffers against the limit of the heap. A limit of twice the heap keeps V8 from
  * marking the heap for garbage that a minor collection is about to free.
- *
- * V8 has one background thread instead of four. A transfer of slots makes it compile much code at
- * once, and four threads then take the cores from the requests.
  */
-export const NODE_FLAGS: readonly string[] = [
-  '--max-semi-space-size=2',
-  '--expose-gc',
-  '--heap-growing-percent=100',
-  '--v8-pool-size=1',
-]
+export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc', '--heap-growing-percent=100']
 
 /**
  * Variables for the allocator of glibc, which `Dockerfile` repeats. By default, it raises the size
