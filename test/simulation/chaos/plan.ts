@@ -232,6 +232,10 @@ export function planOf(seed: number): Plan {
     )
   }
   const dividedMs = kind === 'mixed' && often(0.15) ? between(500, 12_000) : 0
+  // Without the API, a removed pod still counts and a new one cannot join. `refuse` must then fail
+  // writes, which a run of planned changes does not allow.
+  const has = (wanted: FaultKind): boolean => faults.some((fault) => fault.kind === wanted)
+  const mayLackQuorum = kind === 'planned' && has('platform-away') && has('scale-down')
   return {
     seed,
     kind,
@@ -247,7 +251,7 @@ export function planOf(seed: number): Plan {
     staggerMs: often(0.5) ? 0 : between(0, 600),
     dividedMs,
     blockingPops: often(0.25),
-    partition: often(0.25) ? 'refuse' : 'serve',
+    partition: often(0.25) && !mayLackQuorum ? 'refuse' : 'serve',
     rejects: REJECT_SEEDS.includes(seed % 7),
     pollsReplicas: seed % POLL_SEEDS === 1,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
