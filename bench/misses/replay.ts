@@ -53,18 +53,25 @@ export async function replay({ reads }: Trace, port: number, protocol: Protocol,
   }
   const startMs = performance.now()
   let missed: Read[] = []
+  let repeated: Read[] = []
   let misses = 0
   try {
-    for (let i = 0; i < reads.length; i += BATCH) {
+    for (let i = 0; i < reads.length || repeated.length > 0; i += BATCH) {
       const earlyMs = startMs + (durationMs * i) / reads.length - performance.now()
       if (earlyMs > 1) await pause(earlyMs)
-      const batch = reads.slice(i, i + BATCH)
+      // The second read of a key waits for the next batch, after the write of a miss.
+      const batch = repeated
+      const keys = new Set<string>()
+      repeated = []
+      for (const read of reads.slice(i, i + BATCH)) {
+        if (keys.has(read.key)) repeated.push(read)
+        else batch.push(read)
+        keys.add(read.key)
+      }
       const replies = await ask([...missed.map(protocol.set), ...batch.map(({ key }) => protocol.get(key))])
       const refusal = replies.splice(0, missed.length).find((reply) => reply !== protocol.stored)
       if (refusal !== undefined) throw new Error(`a write has failed: ${refusal}`)
-      // Without batches, the second read of a key would be a hit.
-      const byKey = new Map(batch.filter((_, n) => replies[n] === protocol.miss).map((read) => [read.key, read]))
-      missed = [...byKey.values()]
+      missed = batch.filter((_, n) => replies[n] === protocol.miss)
       misses += missed.length
     }
   } finally {
