@@ -23,7 +23,7 @@
  */
 import type { Entry } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import type { Stamp } from '../../model/version.ts'
+import { compareStamps, type Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { Role } from '../core/slot-table.ts'
@@ -94,6 +94,9 @@ export class PurgeWatermarks {
     const { discards, hybrid, store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
     if (watermark.ms < Math.max(this.#inSyncMs(slot), this.#syncedMs[slot] as number) || watermark.ms === 0) return
+    // The last entry of the stream may have been evicted here, and have raised the watermark.
+    const position = table.isInSync(slot) ? this.#streams.of(slot)?.position : undefined
+    if (position !== undefined && compareStamps(watermark, position) <= 0) return
     const dividedMs = this.#dividedMs[slot] as number
     const wasDivided = watermark.ms >= dividedMs
     const currentMs = this.#streams.currentFromMs(slot, watermark.ms)

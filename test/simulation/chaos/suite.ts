@@ -46,6 +46,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [40777, 'a majority lease lapsed during a scale-up, between the lock and the commit of a transaction'],
   [831773, 'a member learned an earlier term of its own, and began no failover until its view changed'],
   [40898, 'a drop frame raised the watermark of a replica, which then discarded the only copy'],
+  [921885, 'an in-sync copy evicted the last entry of its stream, and then discarded all older ones'],
 ])
 
 /** One test for each seed. */
