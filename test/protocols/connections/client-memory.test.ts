@@ -250,6 +250,26 @@ for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
   })
 }
 
+test('RESP: a WATCH counts while it waits for other members, and ends with its connection', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const { cache } = localCache()
+  const waiting: (() => void)[] = []
+  const execute = cache.execute.bind(cache)
+  cache.execute = (operation, done) => void waiting.push(() => execute(operation, done))
+  cache.select = () => cache
+  const server = respClient({ cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const clients = Array.from({ length: 3 }, () => new Client(port))
+  const names = Array.from({ length: 8000 }, (_, i) => `n${i}`)
+  for (const { socket } of clients) socket.write(`WATCH ${names.join(' ')}\r\n`)
+  await until(() => clients.some(({ closed }) => closed), 'one connection to be closed')
+  let reads = 0
+  for (; waiting.length > 0; reads++) waiting.shift()?.()
+  assert.is(Math.floor(reads / names.length), 2)
+  for (const { socket } of clients) socket.destroy()
+})
+
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const { cache } = localCache()

@@ -263,6 +263,8 @@ export class Session implements Requester, ErrorCounter {
   answering: { readonly name: string } | null = null
   commands = 0
   watches: readonly Watch[] = []
+  /** The memory of a WATCH that waits for other members. */
+  #expectedBytes = 0
   /** The lengths of the watched keys, and of the names of all subscriptions. */
   #watchedBytes = 0
   subscribedBytes = 0
@@ -411,6 +413,11 @@ export class Session implements Requester, ErrorCounter {
     })
   }
 
+  /** These keys count towards `heldBytes` until the next call. */
+  expectWatches(keys: readonly Buffer[]): void {
+    this.#expectedBytes = keys.reduce((bytes, key) => bytes + NAME_BYTES + key.length, 0)
+  }
+
   watch(watches: readonly Watch[]): void {
     if (this.watches.length === 0) this.#watchedBytes = 0
     for (const { key } of watches) this.#watchedBytes += key.length
@@ -420,8 +427,9 @@ export class Session implements Requester, ErrorCounter {
   /** The memory of subscriptions, tracked prefixes and watched keys. O(1). */
   get heldBytes(): number {
     const names = this.subscriptions + this.watches.length + (this.tracking?.prefixes.size ?? 0)
-    if (names === 0) return 0
-    return names * NAME_BYTES + this.subscribedBytes + (this.watches.length === 0 ? 0 : this.#watchedBytes)
+    if (names === 0) return this.#expectedBytes
+    const watchedBytes = this.watches.length === 0 ? 0 : this.#watchedBytes
+    return names * NAME_BYTES + this.subscribedBytes + watchedBytes + this.#expectedBytes
   }
 
   get subscriptions(): number {

@@ -6,7 +6,7 @@
  * changes.
  */
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
-import type { CacheError } from '../../../../model/errors.ts'
+import { CacheError } from '../../../../model/errors.ts'
 import { storedKey } from '../../../../model/stored-key.ts'
 import type { Watch } from '../../session/session.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
@@ -127,6 +127,7 @@ function watch(call: Call): void {
       session.watch(watches)
       reply.ok()
     }
+    session.expectWatches([])
     later?.finish()
   }
   let started = 0
@@ -142,6 +143,7 @@ function watch(call: Call): void {
         if (outcome === null) failed ??= error
         else
           watches.push({ key: operation.keyBytes(), ms: outcome.ms, counter: outcome.counter, writer: outcome.writer })
+        if (session.control.ended) failed ??= new CacheError('TRY_AGAIN', 'the connection is closed')
         // After a failure, the other keys would only wait for their own.
         if (failed !== null) missing -= keys.splice(started).length
         if (--missing === 0) finish()
@@ -150,6 +152,7 @@ function watch(call: Call): void {
     }
     isStarting = false
   }
+  session.expectWatches(keys)
   start()
   if (keys.length === 0) finish()
   else if (missing > 0) later = call.later()
