@@ -272,12 +272,23 @@ export class Exemptions {
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    // The second member had evicted the change, and has lost the record of that, which it
-    // keeps in memory or on its volume.
-    const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
-    const isForgotten = (!this.#plan.disks || this.#timeline.hasLostVolume) && this.#wasEvicted(history.key, since)
-    const isSecond = ({ atMs, unrecoveredMs }: End): boolean => unrecoveredMs >= since.fromMs && atMs <= since.toMs
-    return isForgotten && this.#timeline.ends.some(isSecond) ? 'two failures' : null
+    return this.#isEvictionLost(lack) ? 'two failures' : null
+  }
+
+  /**
+   * Whether the change was evicted, and two ends have taken all records of that. A member keeps its
+   * record in memory, or on its volume.
+   */
+  #isEvictionLost({ history, change, seen }: Lack): boolean {
+    const { evictions, hasLostVolume } = this.#timeline
+    if (this.#plan.disks && !hasLostVolume) return false
+    const ends = this.#timeline.ends.filter(({ atMs }) => atMs <= seen.toMs)
+    const [first] = (evictions.get(history.key) ?? []).filter(({ atMs }) => atMs >= Math.floor(change.atMs))
+    const ownEnd = ends.find(({ instance }) => instance === first?.instance)
+    if (ownEnd === undefined) return false
+    const isPair = (end: End): boolean =>
+      end.unrecoveredMs >= change.request.fromMs && (end === ownEnd || end.unrecoveredMs === ownEnd.atMs)
+    return ends.some(isPair)
   }
 
   /** The key is missing, because the change, or a write that has beaten it, was discarded. */
@@ -346,7 +357,7 @@ export class Exemptions {
   }
 
   #wasEvicted(key: string, { fromMs, toMs }: Span): boolean {
-    return this.#timeline.evictions.get(key)?.some((atMs) => atMs >= Math.floor(fromMs) && atMs <= toMs) === true
+    return this.#timeline.evictions.get(key)?.some(({ atMs }) => atMs >= Math.floor(fromMs) && atMs <= toMs) === true
   }
 
   /** Whether a flush ran at some time from the sending of a write until a later request. */

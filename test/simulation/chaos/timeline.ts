@@ -69,8 +69,8 @@ export class Timeline {
   readonly flushes: Span[] = []
   /** A member has started with an empty or an earlier volume. */
   hasLostVolume = false
-  /** By key: when any member evicted it. */
-  readonly evictions = new Map<string, number[]>()
+  /** By key: which members evicted it, and when. */
+  readonly evictions = new Map<string, { readonly instance: Instance; readonly atMs: number }[]>()
   /** By slot. */
   readonly purges: Purge[][] = Array.from({ length: SLOT_COUNT }, () => [])
   /** By slot: from the fault that divided it until the merge. */
@@ -109,7 +109,7 @@ export class Timeline {
       const atMs = this.#cluster.clock.now()
       const key = entry.keyBytes().toString()
       if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
-      if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
+      if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), { instance, atMs }])
       dropped(entry, slot, evicted)
     }
   }
