@@ -11,7 +11,7 @@
  * of such a creation are negative. A guess therefore loses against every other entry, and against
  * an earlier guess. Its change of a value that it has counts as old as that value, its *base*, and
  * loses against the changes that it has missed. Both sides of a partition can be behind, so each
- * change outside a minority advances the base by one count.
+ * change outside a minority advances the base a little.
  */
 import { AT_VERSION, type Entry } from './entry.ts'
 import { compareVersions } from './version.ts'

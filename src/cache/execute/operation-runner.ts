@@ -645,8 +645,10 @@ export class OperationRunner {
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
     const basis = basisOf(operation, entry)
     const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
-    const trust = isBehind ? (this.#ownership.isInMinority ? 'behind in a minority' : 'behind') : 'current'
-    setCreation(entry, basis, replaced, this.state.nowMs, trust)
+    const behind = isBehind
+      ? { isInMinority: this.#ownership.isInMinority, termMs: this.#ownership.term(slot)?.ms ?? 0 }
+      : null
+    setCreation(entry, basis, replaced, this.state.nowMs, behind)
     // Another copy may have an older value that lasts longer.
     entry.needsTombstone =
       entry.expiresAtMs !== NEVER && (this.#ownership.mayMerge || this.#ownership.mayBeBehind(slot))

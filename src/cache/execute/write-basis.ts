@@ -15,8 +15,12 @@ import { Condition, Flag, Op, type Operation } from '../operation.ts'
  */
 type Basis = 'nothing' | 'check' | 'value'
 
-/** Whether the primary has all writes of the slot, and if it may not, on which side it is. */
-export type CopyTrust = 'current' | 'behind' | 'behind in a minority'
+/** A primary that may lack writes of its slot. */
+export interface Behind {
+  readonly isInMinority: boolean
+  /** When its term began, in ms since 1970. 0 if that is unknown. */
+  readonly termMs: number
+}
 
 /** The basis of the entry that an operation writes. */
 export function basisOf({ code, condition, flags }: Operation, entry: Entry): Basis {
@@ -48,14 +52,19 @@ export class KeysRead {
 
 /**
  * Sets the creation stamp and the base of an entry that has its version. `stored` is what it
- * replaces, live or not.
+ * replaces, live or not. `behind` is `null` if the primary has all writes of the slot.
  */
-export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, nowMs: number, trust: CopyTrust): void {
+export function setCreation(
+  entry: Entry,
+  basis: Basis,
+  stored: Entry | null,
+  nowMs: number,
+  behind: Behind | null,
+): void {
   entry.createdMs = entry.baseMs = AT_VERSION
   if (basis === 'nothing') return
-  const isBehind = trust !== 'current'
   const isLive = stored?.isLive(nowMs) === true
-  if (!isLive && !isBehind) {
+  if (!isLive && behind === null) {
     // Changes usually follow. The first one would have to move the entry to add the stamp.
     if (basis === 'value') keepCreation(entry, entry)
     return
@@ -66,14 +75,19 @@ export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, no
     return
   }
   keepCreation(entry, stored)
-  if (isBehind) setBase(entry, stored, trust === 'behind' ? 1 : 0)
+  if (behind !== null) setBase(entry, stored, behind)
   if (basis === 'value' || !isLive) return
   if (entry.createdCounter === MAX_COUNTER) entry.createdMs++
   entry.createdCounter = (entry.createdCounter + 1) & MAX_COUNTER
 }
 
-function setBase(entry: Entry, stored: Entry, step: number): void {
-  const counter = baseCounterOf(stored) + step
-  entry.baseMs = baseMsOf(stored) + (counter > MAX_COUNTER ? 1 : 0)
-  entry.baseCounter = counter & MAX_COUNTER
+/**
+ * A primary notices only after a second that it is cut off. Its successor must win against the
+ * changes of that second, so the first change under a new term advances the base by a millisecond.
+ */
+function setBase(entry: Entry, stored: Entry, { isInMinority, termMs }: Behind): void {
+  const counter = baseCounterOf(stored) + (isInMinority ? 0 : 1)
+  const isNextMs = counter > MAX_COUNTER || (!isInMinority && stored.ms < Math.min(termMs, entry.ms))
+  entry.baseMs = baseMsOf(stored) + (isNextMs ? 1 : 0)
+  entry.baseCounter = isNextMs ? 0 : counter
 }

@@ -433,7 +433,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: "if (isBehind) setBase(entry, stored, trust === 'behind' ? 1 : 0)",
+        find: 'if (behind !== null) setBase(entry, stored, behind)',
         replace: '',
       },
     ],
