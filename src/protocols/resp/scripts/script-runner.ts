@@ -110,7 +110,8 @@ const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
 const NOT_LOCAL =
   'ERR Script attempted to access a non local key in a cluster node: ' +
   'declare it in KEYS, or add the database to the option unshardedDatabases'
-const WAITS = 'ERR This Redis command waits for other members and is not allowed from script with keys'
+const WAITS =
+  'ERR This Redis command waits for other members and is not allowed from script with keys or in an unsharded database'
 /** Messages that follow the writes are sent in one turn, and the time limit does not cover it. */
 const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
 /** A message counts as this much more than its length. */
