@@ -411,8 +411,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && !isBehind) {',
-        replace: 'if (isLive || !isBehind) {',
+        find: 'if (!isLive && behind === null) {',
+        replace: 'if (isLive || behind === null) {',
       },
     ],
     seed: 10,
@@ -422,7 +422,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && !isBehind) {',
+        find: 'if (!isLive && behind === null) {',
         replace: 'if (!isLive) {',
       },
     ],
