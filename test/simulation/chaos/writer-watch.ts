@@ -20,6 +20,8 @@ export class WriterWatch {
   readonly #verdict: Verdict
   /** When each member could last reach a quorum. */
   readonly #quorumMs = new Map<Instance, number>()
+  /** By member: when it could last reach each one, including itself. */
+  readonly #reachedMs = new Map<Instance, Map<string, number>>()
   readonly #startedMs = new Map<Instance, number>()
   /** By name: the processes that have crashed. They count as running. */
   readonly #crashed = new Map<string, Instance>()
@@ -89,7 +91,13 @@ export class WriterWatch {
       const isAll = [...instances.values(), ...crashed].every(
         (other) => side.includes(other) || this.#isIgnoredBy(instance, other),
       )
-      if (2 * side.length > this.#expected || isAll) this.#quorumMs.set(instance, clock.now())
+      // Confirmations need not arrive at once. Those of a majority last until the oldest one ends.
+      const reachedMs = this.#reachedMs.get(instance) ?? new Map<string, number>()
+      this.#reachedMs.set(instance, reachedMs)
+      for (const { name } of side) reachedMs.set(name, clock.now())
+      const mostMs = [...reachedMs.values()].sort((a, b) => b - a)[this.#expected >> 1] ?? Number.NEGATIVE_INFINITY
+      const lastMs = this.#quorumMs.get(instance) ?? Number.NEGATIVE_INFINITY
+      this.#quorumMs.set(instance, isAll ? clock.now() : Math.max(lastMs, mostMs))
     }
   }
 }
