@@ -263,8 +263,11 @@ export class Exemptions {
   /** A process has ended that had the only copy of the change. */
   #destroyed(lack: Lack): Exemption | null {
     const { history, changes, change, seen } = lack
+    // An older tombstone loses against the deleted value, which a volume can bring back.
+    const isAsGood = (write: Write): boolean => !this.#plan.disks || write.atMs >= change.base.atMs
     const keeps = (write: Write): boolean =>
-      (changes.of(write).accounts & change.bit) !== 0n || (write.content === null && isDeletion(change))
+      (changes.of(write).accounts & change.bit) !== 0n ||
+      (write.content === null && isDeletion(change) && isAsGood(write))
     for (const { end, ended, others } of history.holders) {
       if (end.atMs < change.atMs || end.atMs > seen.toMs || others.some(keeps)) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
