@@ -398,11 +398,16 @@ export class Failover {
     const quorum = view().quorum()
     const take = (ready: SlotSet): void => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
-      // The majority may have been lost while the entries were fetched.
-      if (view().quorum() === quorum) this.#take(ready, lost, hasQuorum, take)
+      // While the entries were fetched, the majority may have been lost, or a copy have returned.
+      if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(ready, lost, hasQuorum, take)
       else this.cancelAll()
     }
     this.#parts.failoverFetch.get(slots, failoverFetch, take)
+  }
+
+  #hasAskedAll({ responses, waiting }: Round): boolean {
+    const { self, view } = this.#context
+    return [...view().present()].every(({ name }) => name === self().name || responses.has(name) || waiting.has(name))
   }
 
   /** Calls `again` later with the slots beyond one turn, and with those that discard entries. */

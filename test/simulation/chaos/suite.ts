@@ -47,6 +47,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [831773, 'a member learned an earlier term of its own, and began no failover until its view changed'],
   [40898, 'a drop frame raised the watermark of a replica, which then discarded the only copy'],
   [921885, 'an in-sync copy evicted the last entry of its stream, and then discarded all older ones'],
+  [943694, 'a candidate took over after its fetch without asking the members that had returned meanwhile'],
 ])
 
 /** One test for each seed. */
