@@ -29,7 +29,7 @@ export interface ViewInput {
   readonly missing?: Iterable<string>
   /** Other names that are expected and may be running, met or not. Default: none. */
   readonly expected?: Iterable<string>
-  /** Whether Kubernetes has scaled the name down. It then counts for no quorum. Default: never. */
+  /** Whether Kubernetes has scaled the name down. `quorum` then ignores it. Default: never. */
   readonly isScaledDown?: (name: string) => boolean
   /** R: number of copies in addition to the primary. */
   readonly replicas: number

@@ -398,7 +398,7 @@ export class Failover {
     const quorum = view().quorum()
     const take = (ready: SlotSet): void => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
-      // While the entries were fetched, the majority may have been lost, or a copy have returned.
+      // The majority may have been lost during the fetch, or a member with a copy may be back.
       if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(ready, lost, hasQuorum, take)
       else this.cancelAll()
     }
