@@ -42,7 +42,10 @@ export abstract class Item {
   ms = 0
   counter = 0
   writer = ''
-  /** A list of `tags.ts`, unless its length is 0. Collections and tombstones have none. */
+  /**
+   * A list of `tags.ts`. If its length is 0, the buffer is left over from another use and may have
+   * been freed. Collections and tombstones have none.
+   */
   tags: Buffer = NO_BYTES
   tagsStart = 0
   tagsLength = 0
@@ -74,8 +77,13 @@ export abstract class Item {
   }
 
   /** Sets the tags to a copy of those of an item, which may be this one. */
-  copyTags({ tags, tagsStart, tagsLength }: Item): this {
-    return this.setTags(tagsLength === 0 ? NO_BYTES : Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
+  copyTags(item: Item): this {
+    return this.setTags(item.copyOfTags())
+  }
+
+  copyOfTags(): Buffer {
+    const { tags, tagsStart, tagsLength } = this
+    return tagsLength === 0 ? NO_BYTES : Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength))
   }
 
   setVersion(ms: number, counter: number, writer: string): this {

@@ -541,11 +541,8 @@ export class OperationRunner {
     const result = this.#result
     if (!state.live || facts === null) return result
     result.usage = { memoryBytes: facts.bytes, idleMs: facts.idleMs, frequency: facts.frequency }
-    const { tags, tagsStart, tagsLength } = state.found
     if ((flags & Flag.WantTags) !== 0)
-      result.entry = this.#returned
-        .setKey(key, keyStart, keyEnd)
-        .setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
+      result.entry = this.#returned.setKey(key, keyStart, keyEnd).setValue(state.found.copyOfTags())
     return result
   }
 

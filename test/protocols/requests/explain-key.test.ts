@@ -7,6 +7,7 @@ import { tagList } from '../../../src/model/tags.ts'
 import { explainKey } from '../../../src/protocols/requests/explain-key.ts'
 import type { KeyExplanation } from '../../../src/protocols/requests/key-facts.ts'
 import { cluster } from '../../support/cluster.ts'
+import { areFreed, freeDiscardedBuffers } from '../../support/freed-buffers.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
 
 const test = suite('explain key')
@@ -98,6 +99,23 @@ test('a key is lost in a failover only if its slot had no replica', () => {
       if (name !== primary) assert.is(explain(name, 'key').absence?.reason, replicas === 0 ? 'lost' : null)
     members.close()
   }
+})
+
+test('a key without tags is explained after the memory of an earlier key with tags was freed', async () => {
+  freeDiscardedBuffers()
+  const { members, names, explain, cache } = started(0)
+  const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`)
+  const setAndExplain = (tags: Buffer[]): void => {
+    for (const key of keys) cache.execute(setOf(key, 'value').setTags(tagList(tags)), () => {})
+    members.clock.advance(500)
+    for (const key of keys) assert.is(explain(names[0] as string, key).value?.bytes, 5)
+  }
+  setAndExplain([Buffer.from('tag')])
+  cache.flush(() => {})
+  members.clock.advance(10_000)
+  await areFreed([])
+  setAndExplain([])
+  members.close()
 })
 
 test.run()
