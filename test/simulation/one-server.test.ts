@@ -4,7 +4,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { HOLD_MS } from '../../src/protocols/resp/session/subscriber-handover.ts'
+import { HOLD_MS, MAX_QUEUED_BYTES } from '../../src/protocols/resp/session/subscriber-handover.ts'
 import { accessWith } from '../support/access.ts'
 import { rounds } from '../support/rounds.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
@@ -232,5 +232,47 @@ for (const returns of [true, false])
     assert.equal(await replies, returns ? [':1', '*2 $4 news :1'] : [':0', '*2 $4 news :0'])
     assert.is(clock.now() - beganMs < HOLD_MS, returns)
   })
+
+const ANNOUNCE = "return redis.call('PUBLISH', 'news', ARGV[1])"
+
+for (const keys of [['job'], ['job', 'queue']])
+  test(`messages of a script with ${keys.length} keys reach a subscriber of a stopping member that returns, in order`, async () => {
+    const scene = start({ nodes: 3, seed: 1 })
+    const [subscriber, publisher, moved] = [
+      await scene.connect('jackdaw-0'),
+      await scene.connect('jackdaw-1'),
+      await scene.connect('jackdaw-2'),
+    ]
+    await subscriber('SUBSCRIBE news')
+    scene.closeServer('jackdaw-0')
+    await scene.advance(20)
+    for (const message of ['one', 'two'])
+      assert.is(await publisher('EVAL', ANNOUNCE, `${keys.length}`, ...keys, message), ':0')
+    await moved('SUBSCRIBE news')
+    await scene.advance(HOLD_MS)
+    assert.equal(
+      [await moved('PING'), await moved('PING')],
+      ['*3 $7 message $4 news $3 one', '*3 $7 message $4 news $3 two'],
+    )
+  })
+
+test('messages of scripts do not wait for a subscriber beyond their limit', async () => {
+  const scene = start({ nodes: 3, seed: 1 })
+  const [leaving, staying, publisher] = [
+    await scene.connect('jackdaw-0'),
+    await scene.connect('jackdaw-1'),
+    await scene.connect('jackdaw-2'),
+  ]
+  for (const subscriber of [leaving, staying]) await subscriber('SUBSCRIBE news')
+  const untilMs = scene.run.clock.now() + HOLD_MS
+  scene.closeServer('jackdaw-0')
+  await scene.advance(20)
+  const flood = `redis.call('PUBLISH', 'news', 'one')
+    for _ = 1, 16 do redis.call('PUBLISH', 'other', string.rep('x', ${MAX_QUEUED_BYTES / 16})) end`
+  await publisher('EVAL', flood, '1', 'job')
+  await scene.advance(20)
+  assert.is(await staying('PING'), '*3 $7 message $4 news $3 one')
+  assert.ok(scene.run.clock.now() < untilMs)
+})
 
 test.run()

@@ -20,6 +20,7 @@ import type { KeyTracking } from './key-tracking.ts'
 import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
 import { describeRefusal, type ErrorSource } from './refusals.ts'
+import type { SubscriberHandover } from './subscriber-handover.ts'
 import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
 
@@ -198,7 +199,7 @@ export interface RespServerState {
   readonly cluster: boolean
   readonly pause: Pause | null
   /** Whether Pub/Sub waits for the subscribers of a stopping member. */
-  readonly handover: { readonly isHolding: boolean }
+  readonly handover: Pick<SubscriberHandover, 'isHolding' | 'whenSubscribed'>
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
   setPause(pause: Pause | null): void

@@ -4,7 +4,8 @@
  *
  * Pub/Sub stores nothing, so all members hold back PUBLISH and PUBSUB before these connections are
  * closed. They continue when the other members have gained as many subscriptions as were ended, or
- * after `HOLD_MS`. Messages of scripts and keyspace notifications are not held back.
+ * after `HOLD_MS`. A script cannot wait, so its messages are queued. Keyspace notifications are not
+ * held back.
  */
 import type { Cache, Cluster, MemberCall } from '../../../cache/cache.ts'
 import type { Clock, Timer } from '../../../lib/clock.ts'
@@ -14,6 +15,10 @@ import { CallKind } from '../../../model/call-kind.ts'
 /** Longest wait for subscribers to reconnect. Higher: fewer missed messages, longer pauses. */
 export const HOLD_MS = 500
 const POLL_MS = 10
+/** Above this size, the queued messages are sent although subscribers are still missing. */
+export const MAX_QUEUED_BYTES = 4 * 1024 * 1024
+/** The objects that a queued message keeps alive. */
+const MESSAGE_OVERHEAD_BYTES = 1024
 
 const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, void> = {
   kind: CallKind.HoldMessages,
@@ -37,6 +42,8 @@ export class SubscriberHandover {
   readonly #subscribers: Subscribers
   /** By stopping member. */
   readonly #holds = new Map<string, Timer>()
+  readonly #queue: (() => void)[] = []
+  #queuedBytes = 0
 
   constructor({ cluster, topology }: Pick<Cache, 'cluster' | 'topology'>, clock: Clock, subscribers: Subscribers) {
     this.#cluster = cluster
@@ -49,6 +56,18 @@ export class SubscriberHandover {
 
   get isHolding(): boolean {
     return this.#holds.size > 0
+  }
+
+  /** Calls `send` for a message of this size: now, or in order when the subscribers are back. */
+  whenSubscribed(bytes: number, send: () => void): void {
+    if (!this.isHolding) {
+      send()
+      return
+    }
+    this.#queue.push(send)
+    this.#queuedBytes += bytes + MESSAGE_OVERHEAD_BYTES
+    // Not within the script, whose commands share a reply buffer.
+    if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.#sendQueue())
   }
 
   /**
@@ -94,6 +113,14 @@ export class SubscriberHandover {
         member,
         this.#clock.after(HOLD_MS, () => this.#hold(member, false)),
       )
-    else if (this.#holds.delete(member)) this.#subscribers.resume()
+    else if (this.#holds.delete(member) && !this.isHolding) {
+      this.#sendQueue()
+      this.#subscribers.resume()
+    }
+  }
+
+  #sendQueue(): void {
+    this.#queuedBytes = 0
+    for (const send of this.#queue.splice(0)) send()
   }
 }

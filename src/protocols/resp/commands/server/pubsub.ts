@@ -329,7 +329,10 @@ function publish(call: Call, kind: ChannelKind): void {
   session.publishing = true
   replyWithResult<number>(
     call,
-    (done) => cache.cluster.publish(channel, message, done),
+    (done) =>
+      session.server.handover.whenSubscribed(channel.length + message.length, () =>
+        cache.cluster.publish(channel, message, done),
+      ),
     (reply, receivers) => reply.integer(receivers),
   )
   session.publishing = false
