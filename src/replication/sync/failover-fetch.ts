@@ -6,6 +6,9 @@
  * less than a request waits, the candidate takes over the other slots as well. They are incomplete:
  * the fetch continues, and until it ends, each key is fetched from the missing copies before it is
  * used. Such calls go around a broken link, which snapshots do not.
+ *
+ * Each copy applies the purge watermark to its own entries, the candidate before the fetch. Only
+ * the sender knows which of its entries below the watermark are current.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
@@ -14,7 +17,7 @@ import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
-import type { Stamp } from '../../model/version.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { Role } from '../core/slot-table.ts'
@@ -26,7 +29,7 @@ import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
 
 export interface FailoverFetchParts {
   readonly replicas: Pick<Replicas, 'snapshotSender'>
-  readonly watermarks: Pick<PurgeWatermarks, 'discardBelowWatermark'>
+  readonly watermarks: Pick<PurgeWatermarks, 'discardBelowWatermark' | 'hasMissedWatermark'>
   readonly localReplicas: Pick<LocalReplicas, 'apply'>
 }
 
@@ -91,6 +94,7 @@ export class FailoverFetch {
       if (names === undefined) this.#missing.delete(slot)
       else {
         this.#missing.set(slot, names)
+        this.#parts.watermarks.discardBelowWatermark(slot)
         ready.delete(slot)
       }
     }
@@ -192,7 +196,13 @@ export class FailoverFetch {
       isDelivered &&= hasArrived
       if (--open === 0) respond(Buffer.of(isDelivered ? 1 : 0))
     }
-    for (const slot of slots) snapshots.send({ slot, since, done })
+    for (const slot of slots) snapshots.send({ slot, since: this.#sendsSince(slot, since), done })
+  }
+
+  /** A copy that follows a primary has discarded nothing, and leaves out what may be deleted. */
+  #sendsSince(slot: number, wanted: Stamp): Stamp {
+    const { ms } = this.#context.watermarks.of(slot)
+    return ms >= wanted.ms && this.#parts.watermarks.hasMissedWatermark(slot) ? { ms: ms + 1, counter: 0 } : wanted
   }
 
   /**
@@ -210,7 +220,8 @@ export class FailoverFetch {
     this.#discardStale(SlotSet.of([slot]), reader)
     const { discards, store } = this.#context
     const isStored = slotOf(key, 0, key.length) === slot && store.peek(key, 0, key.length, this.#entry, slot)
-    const found = isStored && !discards.covers(this.#entry, slot)
+    const isCurrent = isStored && compareStamps(this.#entry, this.#sendsSince(slot, ZERO_STAMP)) >= 0
+    const found = isCurrent && !discards.covers(this.#entry, slot)
     const writer = new ByteWriter(64).u8(found ? 1 : 0)
     if (found) encodeEntry(writer, this.#entry)
     return writer.toBuffer()

@@ -85,18 +85,25 @@ export class PurgeWatermarks {
     return this.#replicas.inSyncForMs(slot, clock.now()) >= 0
   }
 
+  /** Whether this copy may have entries that a purged tombstone has deleted. */
+  hasMissedWatermark(slot: number): boolean {
+    const { table, watermarks } = this.#context
+    const purged = watermarks.of(slot)
+    if (purged.ms < Math.max(this.#inSyncMs(slot), this.#syncedMs[slot] as number) || purged.ms === 0) return false
+    // The last entry of the stream may have been evicted here, and have raised the watermark.
+    const position = table.isInSync(slot) ? this.#streams.of(slot)?.position : undefined
+    return position === undefined || compareStamps(purged, position) > 0
+  }
+
   /**
    * Discards the entries that this copy must not send. Called before the copy follows or is filled
    * from another one. O(entries of the slot) if the copy was out of sync when the watermark was
    * raised, else O(1).
    */
   discardBelowWatermark(slot: number): void {
+    if (!this.hasMissedWatermark(slot)) return
     const { discards, hybrid, store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
-    if (watermark.ms < Math.max(this.#inSyncMs(slot), this.#syncedMs[slot] as number) || watermark.ms === 0) return
-    // The last entry of the stream may have been evicted here, and have raised the watermark.
-    const position = table.isInSync(slot) ? this.#streams.of(slot)?.position : undefined
-    if (position !== undefined && compareStamps(watermark, position) <= 0) return
     const dividedMs = this.#dividedMs[slot] as number
     const wasDivided = watermark.ms >= dividedMs
     const currentMs = this.#streams.currentFromMs(slot, watermark.ms)

@@ -141,8 +141,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/tombstones/purge-watermark.ts',
-        find: 'const watermark = watermarks.of(slot)\n',
-        replace: 'const watermark = { ms: 0, counter: 0 }\n',
+        find: 'const purged = watermarks.of(slot)\n',
+        replace: 'const purged = { ms: 0, counter: 0 }\n',
       },
     ],
     seed: 26,

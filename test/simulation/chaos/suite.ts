@@ -48,6 +48,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [40898, 'a drop frame raised the watermark of a replica, which then discarded the only copy'],
   [921885, 'an in-sync copy evicted the last entry of its stream, and then discarded all older ones'],
   [943694, 'a candidate took over after its fetch without asking the members that had returned meanwhile'],
+  [960565, 'a candidate discarded what it had fetched from a temporary replica that had evicted another key'],
 ])
 
 /** One test for each seed. */
