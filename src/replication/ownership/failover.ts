@@ -51,8 +51,8 @@ import type { LostSlots } from './lost-slots.ts'
 export interface FailoverParts {
   readonly replicas: Replicas
   readonly streams: Pick<SlotStreams, 'of' | 'position' | 'release'>
-  readonly watermarks: Pick<PurgeWatermarks, 'beforeTakeover'>
-  readonly failoverFetch: Pick<FailoverFetch, 'get'>
+  readonly watermarks: Pick<PurgeWatermarks, 'beforeTakeover' | 'discardBelowWatermark'>
+  readonly failoverFetch: Pick<FailoverFetch, 'get' | 'isUnfinished'>
   readonly lostSlots: Pick<LostSlots, 'lost'>
 }
 
@@ -379,9 +379,11 @@ export class Failover {
       const mine = this.#status(slot)
       const isInSync = rankOf(mine, table.term(slot)) >= CopyState.InSync
       let anyInSync = isInSync || table.wasInSync(slot)
+      let trustsSenders = !this.#parts.failoverFetch.isUnfinished(slot)
       for (const name of round.holders.get(slot) ?? []) {
         const theirs = round.responses.get(name)?.get(slot) as SlotStatus
         anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.Silent
+        trustsSenders &&= sameTerm(theirs.term, table.term(slot))
         if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
         const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP
         const fetch = failoverFetch.get(name)
@@ -391,6 +393,9 @@ export class Failover {
           if (compareStamps(since, fetch.since) < 0) fetch.since = since
         }
       }
+      // Copies of the last term know which of their entries below the watermark are current. A
+      // discard after the fetch would remove these too.
+      if (trustsSenders) this.#parts.watermarks.discardBelowWatermark(slot)
       if (!anyInSync && table.term(slot) !== null) lost.add(slot)
     }
     for (const slot of slots) table.beginFailover(slot)

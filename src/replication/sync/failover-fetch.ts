@@ -7,8 +7,7 @@
  * the fetch continues, and until it ends, each key is fetched from the missing copies before it is
  * used. Such calls go around a broken link, which snapshots do not.
  *
- * Each copy applies the purge watermark to its own entries, the candidate before the fetch. Only
- * the sender knows which of its entries below the watermark are current.
+ * No copy sends entries that a purged tombstone may have deleted, as far as it knows.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
@@ -54,6 +53,8 @@ export class FailoverFetch {
   readonly #parts: FailoverFetchParts
   /** By slot: the members whose entries have not arrived. */
   readonly #missing = new Map<number, Set<string>>()
+  /** Slots whose last fetch has not ended, also after its failover was cancelled. */
+  readonly #unfinished = new SlotSet()
   readonly #entry = new Entry()
 
   constructor(context: Context, parts: FailoverFetchParts) {
@@ -72,6 +73,11 @@ export class FailoverFetch {
       this.#missing.delete(slot)
     }
     return false
+  }
+
+  /** Whether entries of an earlier fetch may still arrive. */
+  isUnfinished(slot: number): boolean {
+    return this.#unfinished.has(slot)
   }
 
   /** Whether this member is primary of the slot and other copies may have entries that it lacks. */
@@ -94,7 +100,7 @@ export class FailoverFetch {
       if (names === undefined) this.#missing.delete(slot)
       else {
         this.#missing.set(slot, names)
-        this.#parts.watermarks.discardBelowWatermark(slot)
+        this.#unfinished.add(slot)
         ready.delete(slot)
       }
     }
@@ -176,6 +182,7 @@ export class FailoverFetch {
       names.delete(fetch.name)
       if (names.size > 0) continue
       this.#missing.delete(slot)
+      this.#unfinished.delete(slot)
       ready.add(slot)
     }
     if (ready.size > 0) fetch.take(ready)
