@@ -270,6 +270,7 @@ export class RespServer {
     )
     await closed
     for (const timer of [deadline, ...timers]) timer.cancel()
+    this.#handover.sendQueue()
     this.#unsubscribe()
   }
 

@@ -67,7 +67,13 @@ export class SubscriberHandover {
     this.#queue.push(send)
     this.#queuedBytes += bytes + MESSAGE_OVERHEAD_BYTES
     // Not within the script, whose commands share a reply buffer.
-    if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.#sendQueue())
+    if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.sendQueue())
+  }
+
+  /** Sends the queued messages now. */
+  sendQueue(): void {
+    this.#queuedBytes = 0
+    for (const send of this.#queue.splice(0)) send()
   }
 
   /**
@@ -114,13 +120,8 @@ export class SubscriberHandover {
         this.#clock.after(HOLD_MS, () => this.#hold(member, false)),
       )
     else if (this.#holds.delete(member) && !this.isHolding) {
-      this.#sendQueue()
+      this.sendQueue()
       this.#subscribers.resume()
     }
-  }
-
-  #sendQueue(): void {
-    this.#queuedBytes = 0
-    for (const send of this.#queue.splice(0)) send()
   }
 }
