@@ -17,11 +17,14 @@ import type { End, Span, Timeline } from './timeline.ts'
 export const EXEMPTIONS = {
   divided: 'While a slot is divided, each side serves its own copy, until the copies are merged.',
   'two sides': 'If both sides have changed the same value, the changes of one side are lost.',
+  'left alone':
+    'If a partition begins before a lost copy is replaced, that includes the changes that only one side has.',
   'created later': 'A value that one side creates for a missing key can replace an earlier write of the other side.',
   guessed:
     'A value that a member without a current copy builds from a missing key loses against any entry or tombstone.',
   'close writes':
     'Writes on two sides are unordered if they are closer in time than the clocks of their members differ.',
+  margin: 'An invalidation during a partition adds up to 200 ms to that.',
   'last moments': 'A crash can undo the writes of its last moments that no replica has confirmed.',
   'broken link': 'With three or more members, one broken link and one crash undo at most 3 s of such writes.',
   'only copy': 'After further faults, or with two members, a crash undoes the writes that only this member had.',
@@ -117,11 +120,15 @@ export class Exemptions {
     return !this.#plan.strict.flawless && this.#use(isLost ? 'only copy' : null)
   }
 
-  /** Whether a write that ended `gapMs` before `later` was sent may count as the newer one. */
-  ofOrder(key: string, gapMs: number, later: Span): boolean {
+  /**
+   * Whether a write that ended `gapMs` before `later` was sent may count as the newer one.
+   * `followsRule`: its version may have the margin of an invalidation.
+   */
+  ofOrder(key: string, gapMs: number, later: Span, followsRule: boolean = false): boolean {
     const both = { fromMs: later.fromMs - gapMs, toMs: later.toMs }
-    const isClose = gapMs <= this.#timeline.clockDifferenceMs('stamps', both) + ROUNDING_MS
-    return this.#use(isClose && this.#timeline.isDivided(slotOf(Buffer.from(key)), both) ? 'close writes' : null)
+    if (!this.#timeline.isDivided(slotOf(Buffer.from(key)), both)) return false
+    const beyondMs = gapMs - this.#timeline.clockDifferenceMs('stamps', both) - ROUNDING_MS
+    return this.#use(beyondMs <= 0 ? 'close writes' : followsRule && beyondMs <= FLUSH_MARGIN_MS ? 'margin' : null)
   }
 
   /** Whether a time to live that ran during the span may be wrong by `byMs`. */
@@ -215,9 +222,17 @@ export class Exemptions {
     // A change that is in flight when a partition begins reaches only one side.
     if (this.#timeline.isDivided(history.slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }))
       return 'two sides'
+    if (this.#wasLeftAlone(history, change, rival)) return 'left alone'
     const [unseen] = changes.among(rival.lineage & ~change.accounts)
     if (unseen === undefined || !this.#plan.disks) return null
     return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
+  }
+
+  /** Whether the end of a replica had left the change on one side of the division of the rival. */
+  #wasLeftAlone({ slot }: KeyHistory, change: Change, rival: Change): boolean {
+    const dividedMs = this.#timeline.divisionAt(slot, rival.atMs)?.fromMs ?? 0
+    const hasEnd = this.#timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= dividedMs)
+    return hasEnd && this.#timeline.lackedCopies({ fromMs: dividedMs, toMs: dividedMs })
   }
 
   /** Whether copies had been missing or cut off before the value was created. */
