@@ -87,7 +87,11 @@ class Scene {
       encodeEntry(writer, entry('k', 'beyond', 9))
       respond?.(writer.toBuffer())
     })
-    const watermarks = { beforeTakeover: (slot: number) => this.taken.push(slot), discardBelowWatermark: () => 0 }
+    const watermarks = {
+      beforeTakeover: (slot: number) => this.taken.push(slot),
+      discardBelowWatermark: () => 0,
+      hasMissedWatermark: () => false,
+    }
     const apply = (found: Entry, slot: number): 'applied' => {
       this.found.push(`${slot} ${found.keyBytes()}=${found.valueBytes()}`)
       return 'applied'

@@ -64,7 +64,7 @@ class Scene {
     })
     return new FailoverFetch(context, {
       replicas: { snapshotSender: () => snapshots },
-      watermarks: { discardBelowWatermark: () => 0 },
+      watermarks: { discardBelowWatermark: () => 0, hasMissedWatermark: () => false },
       localReplicas: { apply: () => 'applied' },
     })
   }
