@@ -200,9 +200,10 @@ export class Replication {
     this.#copyMerge = new CopyMerge(context, { replicas, streams, watermarks })
     this.#failoverFetch = failoverFetch
     this.#lostSlots = new LostSlots(context)
-    this.#failover = new Failover(context, { replicas, streams, watermarks, failoverFetch, lostSlots: this.#lostSlots })
-    this.#fence = new Fence(context, replicas, this.#failover)
     this.#lease = new MajorityLease(context)
+    const [lostSlots, lease] = [this.#lostSlots, this.#lease]
+    this.#failover = new Failover(context, { replicas, streams, watermarks, failoverFetch, lostSlots, lease })
+    this.#fence = new Fence(context, replicas, this.#failover)
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
     const { calls } = options
     calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))

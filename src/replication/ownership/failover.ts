@@ -47,6 +47,7 @@ import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { FailoverFetch, FetchRequest } from '../sync/failover-fetch.ts'
 import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
 import type { LostSlots } from './lost-slots.ts'
+import type { MajorityLease } from './majority-lease.ts'
 
 export interface FailoverParts {
   readonly replicas: Replicas
@@ -54,6 +55,7 @@ export interface FailoverParts {
   readonly watermarks: Pick<PurgeWatermarks, 'beforeTakeover' | 'discardBelowWatermark'>
   readonly failoverFetch: Pick<FailoverFetch, 'get' | 'isUnfinished'>
   readonly lostSlots: Pick<LostSlots, 'lost'>
+  readonly lease: Pick<MajorityLease, 'hasQuorum'>
 }
 
 interface Round {
@@ -264,7 +266,7 @@ export class Failover {
     const asked = [...round.slots]
     for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
-    const quorum = present.quorum()
+    const quorum = this.#parts.lease.hasQuorum ? 'most' : present.quorum()
     const unknownMembers = this.#context.members.unknown()
     const quorumSlots = new SlotSet()
     const minoritySlots = new SlotSet()

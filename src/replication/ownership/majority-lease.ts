@@ -48,6 +48,11 @@ interface Request {
 export class MajorityLease {
   /** No quorum responds, so writes are refused instead of waiting. */
   refusesWrites = false
+  /**
+   * A quorum responds, so this member may accept writes, and its new terms must win. The view may
+   * count no majority then, because it ignores members that are being scaled down.
+   */
+  hasQuorum = false
   readonly #context: Context
   readonly #isNeeded: boolean
   readonly #electorate: Electorate
@@ -181,12 +186,13 @@ export class MajorityLease {
     this.#held = held
     this.#untilMs = untilMs
     this.#completeVersion = held.size === slots.size ? table.primaryVersion : 0
-    this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
+    this.hasQuorum = quorumUntilMs(voters, all) > nowMs
+    this.#decideRefusal(voters, nowMs)
   }
 
-  #decideRefusal(hasQuorum: boolean, voters: Voters, nowMs: number): void {
+  #decideRefusal(voters: Voters, nowMs: number): void {
     const { logger, routesChangedSoon, view } = this.#context
-    const sinceMs = hasQuorum ? null : (this.#noQuorumSinceMs ?? nowMs)
+    const sinceMs = this.hasQuorum ? null : (this.#noQuorumSinceMs ?? nowMs)
     this.#noQuorumSinceMs = sinceMs
     const refuses = sinceMs !== null && (view().isMinority || nowMs - sinceMs >= REFUSE_AFTER_MS)
     if (refuses === this.refusesWrites) return
