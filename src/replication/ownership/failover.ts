@@ -409,7 +409,12 @@ export class Failover {
       if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(ready, lost, hasQuorum, take)
       else this.cancelAll()
     }
-    this.#parts.failoverFetch.get(slots, failoverFetch, take)
+    this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
+      // For all at once: writes to the first slots may evict entries, and raise these watermarks.
+      for (const slot of ready)
+        if (table.role(slot) === Role.Candidate) this.#parts.watermarks.discardBelowWatermark(slot)
+      take(ready)
+    })
   }
 
   #hasAskedAll({ responses, waiting }: Round): boolean {

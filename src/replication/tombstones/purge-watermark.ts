@@ -137,9 +137,8 @@ export class PurgeWatermarks {
     for (const slot of table.restored) this.#syncedMs[slot] = checkpoints.restoredMs(slot)
   }
 
-  /** This member is about to take over the slot. */
+  /** This member is about to take over the slot, after `discardBelowWatermark`. */
   beforeTakeover(slot: number): void {
-    this.discardBelowWatermark(slot)
     this.#unproven[slot] = this.#context.table.isInSync(slot) ? 0 : 1
   }
 

@@ -37,6 +37,8 @@ class Scene {
   ownerIsGone = true
   onFetched: (() => void) | null = null
   readonly taken: number[] = []
+  /** By slot: how many slots had been taken at its last discard. */
+  readonly takenAtDiscard = new Map<number, number>()
   readonly table = new SlotTable({
     nowMs: () => 0,
     isGone: (name) => name === 'owner' && this.ownerIsGone,
@@ -89,7 +91,7 @@ class Scene {
     })
     const watermarks = {
       beforeTakeover: (slot: number) => this.taken.push(slot),
-      discardBelowWatermark: () => 0,
+      discardBelowWatermark: (slot: number) => this.takenAtDiscard.set(slot, this.taken.length),
       hasMissedWatermark: () => false,
     }
     const apply = (found: Entry, slot: number): 'applied' => {
@@ -143,6 +145,16 @@ test('a slot is not taken before its copy has discarded the entries that may hav
   scene.discards.isPending = () => false
   scene.clock.advance(100)
   assert.is(scene.table.role(SLOT), Role.Primary)
+})
+
+test('no slot discards entries after the first one is taken, whose writes may evict others', () => {
+  const scene = new Scene()
+  scene.takenAtDiscard.clear()
+  scene.taken.length = 0
+  scene.onFetched?.()
+  scene.clock.advance(10)
+  assert.is(scene.takenAtDiscard.get(SLOT), 0)
+  assert.is(Math.max(...scene.takenAtDiscard.values()), 0)
 })
 
 test('many slots are taken over several turns', () => {

@@ -212,7 +212,7 @@ test('an old rule from the disk does not make a member discard the other entries
   scene.store.apply(entry(KEY, 'v', ms - 1, 0, 'other'), 0)
   scene.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms, counter: 0 }, ms)
   scene.clock.advance(1_000_000)
-  scene.review(1, true).watermarks.beforeTakeover(SLOT)
+  scene.review(1, true).watermarks.discardBelowWatermark(SLOT)
   assert.is(scene.store.slotEntries(SLOT), 1)
 })
 
