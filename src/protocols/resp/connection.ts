@@ -252,6 +252,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.session.gone = true
     this.#dispatcher.close()
     this.#socket.destroy()
+    this.#schedule()
   }
 
   fail(error: unknown): void {
@@ -639,11 +640,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #schedule(): void {
-    if (this.#working || this.#scheduled) return
+    if ((this.#working && this.#state !== 'closed') || this.#scheduled) return
     this.#scheduled = true
     process.nextTick(() => {
       this.#scheduled = false
-      if (this.#state === 'closed') this.sendReplies()
+      if (this.#state === 'closed') this.#release()
       else this.#work()
     })
   }
@@ -670,11 +671,19 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#state = 'closed'
     this.session.gone = true
     this.#dispatcher.close()
+    this.#release()
+    this.#context.left(this)
+  }
+
+  /**
+   * Frees the memory of a closed connection. The event of its socket comes only after all other
+   * connections have been read, and each of them may have taken the place of an evicted one.
+   */
+  #release(): void {
     this.#dropInput()
     this.#reportMemory()
     this.sendReplies()
     this.#stopMessages()
-    this.#context.left(this)
   }
 
   /** The client no longer counts as a subscriber, even if it keeps its side open. */
@@ -684,6 +693,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     tracking.turnOff(this.session)
     unsubscribeAll(this.session)
     this.session.watches = []
+    this.session.expectWatches([])
   }
 }
 

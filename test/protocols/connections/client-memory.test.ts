@@ -270,6 +270,21 @@ test('RESP: a WATCH counts while it waits for other members, and ends with its c
   for (const { socket } of clients) socket.destroy()
 })
 
+test('RESP: an evicted connection frees its subscriptions before the next connection is read', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const { socket } = new Client(await server.listen('127.0.0.1', 0))
+  const names = Array.from({ length: 8000 }, (_, i) => `n${i}`)
+  // A connection that waits gets no error before it is closed.
+  socket.write(`HELLO 3\r\nSUBSCRIBE ${names.join(' ')}\r\nBLPOP list 0\r\n`)
+  await until(() => server.stats().commandsTotal['blpop'] === 1, 'the commands')
+  for (let i = 0; memory.evictedTotal === 0; i++) memory.open({ description: `${i}`, evict() {} }).update(0, 100_000)
+  await new Promise((resolve) => process.nextTick(resolve))
+  assert.is(server.stats().subscribers, 0)
+  socket.destroy()
+})
+
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const { cache } = localCache()

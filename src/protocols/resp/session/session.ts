@@ -263,7 +263,9 @@ export class Session implements Requester, ErrorCounter {
   /** The command whose reply is being written. `null` if the client has named no known one. */
   answering: { readonly name: string } | null = null
   commands = 0
-  watches: readonly Watch[] = []
+  watches: Watch[] = []
+  /** The keys that a WATCH in progress has not asked for yet. */
+  keysToWatch: Buffer[] = []
   /** The memory of a WATCH that waits for other members. */
   #expectedBytes = 0
   /** The lengths of the watched keys, and of the names of all subscriptions. */
@@ -414,15 +416,18 @@ export class Session implements Requester, ErrorCounter {
     })
   }
 
-  /** These keys count towards `heldBytes` until the next call. */
-  expectWatches(keys: readonly Buffer[]): void {
+  /** Sets `keysToWatch`. They count towards `heldBytes` until the next call. */
+  expectWatches(keys: Buffer[]): void {
+    this.keysToWatch = keys
     this.#expectedBytes = keys.reduce((bytes, key) => bytes + NAME_BYTES + key.length, 0)
   }
 
-  watch(watches: readonly Watch[]): void {
+  /** Adds the version of one of the expected keys. */
+  watch(watch: Watch): void {
     if (this.watches.length === 0) this.#watchedBytes = 0
-    for (const { key } of watches) this.#watchedBytes += key.length
-    this.watches = [...this.watches, ...watches]
+    this.#expectedBytes -= NAME_BYTES + watch.key.length
+    this.#watchedBytes += watch.key.length
+    this.watches.push(watch)
   }
 
   /** The memory of subscriptions, tracked prefixes and watched keys. O(1). */

@@ -6,9 +6,8 @@
  * changes.
  */
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
-import { CacheError } from '../../../../model/errors.ts'
+import type { CacheError } from '../../../../model/errors.ts'
 import { storedKey } from '../../../../model/stored-key.ts'
-import type { Watch } from '../../session/session.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import { ALL_KEYS, NO_KEY, probes } from '../builders.ts'
 import type { Call, CommandRow, DeferredReply } from '../command.ts'
@@ -113,51 +112,48 @@ function watch(call: Call): void {
   const { session, cache } = call
   if (session.control.inTransaction) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
   if (call.args.count - 1 > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
-  const keys = unwatchedKeys(call)
-  if (session.watches.length + keys.length > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
-  const watches: Watch[] = []
-  let missing = keys.length
+  // The session has the keys, so that they are freed as soon as its connection closes.
+  session.expectWatches(unwatchedKeys(call))
+  const before = session.watches.length
   let failed: CacheError | null = null
   let later: DeferredReply | null = null
+  let inFlight = 0
+  let isStarting = false
   const finish = (): void => {
-    const reply = later === null ? call.reply : later.reply
-    if (failed !== null) {
+    const reply = later?.reply ?? call.reply
+    if (failed === null) reply.ok()
+    else {
+      session.watches = session.watches.slice(0, before)
       reply.error(errorText(failed, Op.Get))
-    } else {
-      session.watch(watches)
-      reply.ok()
     }
     session.expectWatches([])
     later?.finish()
   }
-  let started = 0
-  let isStarting = false
-  const start = (): void => {
+  const proceed = (): void => {
     // A local key responds during the call.
     if (isStarting) return
     isStarting = true
-    while (started < keys.length && started - (keys.length - missing) < WATCHES_IN_FLIGHT) {
-      const operation = new Operation().reset(Op.Get).setKey(keys[started++] as Buffer)
+    // After a failure, the other keys would only wait for their own.
+    while (failed === null && session.keysToWatch.length > 0 && inFlight < WATCHES_IN_FLIGHT) {
+      const operation = new Operation().reset(Op.Get).setKey(session.keysToWatch.pop() as Buffer)
       operation.flags = Flag.NoValue | Flag.NoTouch | Flag.Watch
+      inFlight++
       cache.execute(operation, (error, outcome) => {
+        inFlight--
         if (outcome === null) failed ??= error
-        else
-          watches.push({ key: operation.keyBytes(), ms: outcome.ms, counter: outcome.counter, writer: outcome.writer })
-        if (session.control.ended) failed ??= new CacheError('TRY_AGAIN', 'the connection is closed')
-        // After a failure, the other keys would only wait for their own.
-        if (failed !== null) missing -= keys.splice(started).length
-        if (--missing === 0) finish()
-        else start()
+        else if (!session.control.ended)
+          session.watch({ key: operation.keyBytes(), ms: outcome.ms, counter: outcome.counter, writer: outcome.writer })
+        proceed()
       })
     }
     isStarting = false
+    if (inFlight === 0) finish()
   }
-  session.expectWatches(keys)
-  start()
-  if (keys.length === 0) finish()
-  else if (missing > 0) later = call.later()
+  proceed()
+  if (inFlight > 0) later = call.later()
 }
 
+/** The last one is the first of the command. Throws `ReplyError` if there are too many. */
 function unwatchedKeys({ args, session }: Call): Buffer[] {
   // By stored key, which includes the database.
   const known = new Set(session.watches.map(({ key }) => key.toString('latin1')))
@@ -168,5 +164,6 @@ function unwatchedKeys({ args, session }: Call): Buffer[] {
     known.add(name)
     keys.push(args.copy(i))
   }
-  return keys
+  if (session.watches.length + keys.length > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
+  return keys.reverse()
 }
