@@ -12,7 +12,7 @@ import { checkArgumentCount } from './admission.ts'
 import type { Queued } from './transaction.ts'
 
 /** Memory that a queued command uses in addition to its arguments. */
-const QUEUED_OVERHEAD_BYTES = 400
+const QUEUED_OVERHEAD_BYTES = 480
 
 /** Commands that are executed at once, also after MULTI. */
 export const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])

@@ -18,24 +18,24 @@ export class Arguments {
   buffer: Buffer = NO_BYTES
   /** Number of arguments, including the name of the command. */
   count = 0
-  #starts = new Int32Array(INITIAL_CAPACITY)
-  #ends = new Int32Array(INITIAL_CAPACITY)
+  /** Start and end of each argument. One array, because a transaction keeps it for each command. */
+  #bounds = new Int32Array(2 * INITIAL_CAPACITY)
 
   start(i: number): number {
-    return this.#starts[i] as number
+    return this.#bounds[2 * i] as number
   }
 
   end(i: number): number {
-    return this.#ends[i] as number
+    return this.#bounds[2 * i + 1] as number
   }
 
   length(i: number): number {
-    return (this.#ends[i] as number) - (this.#starts[i] as number)
+    return (this.#bounds[2 * i + 1] as number) - (this.#bounds[2 * i] as number)
   }
 
   /** A view of argument `i`, not a copy. */
   bytes(i: number): Buffer {
-    return this.buffer.subarray(this.#starts[i], this.#ends[i])
+    return this.buffer.subarray(this.#bounds[2 * i], this.#bounds[2 * i + 1])
   }
 
   /** Views of all arguments, including the name of the command. */
@@ -48,7 +48,7 @@ export class Arguments {
   }
 
   text(i: number, encoding: 'utf8' | 'latin1' = 'utf8'): string {
-    return this.buffer.toString(encoding, this.#starts[i], this.#ends[i])
+    return this.buffer.toString(encoding, this.#bounds[2 * i], this.#bounds[2 * i + 1])
   }
 
   /**
@@ -56,8 +56,8 @@ export class Arguments {
    * case.
    */
   is(i: number, word: string): boolean {
-    const start = this.#starts[i] as number
-    if ((this.#ends[i] as number) - start !== word.length) return false
+    const start = this.#bounds[2 * i] as number
+    if ((this.#bounds[2 * i + 1] as number) - start !== word.length) return false
     for (let at = 0; at < word.length; at++) {
       const byte = this.buffer[start + at] as number
       const wanted = word.charCodeAt(at)
@@ -74,7 +74,7 @@ export class Arguments {
     copy.buffer = Buffer.allocUnsafe(bytes)
     let at = 0
     for (let i = 0; i < this.count; i++) {
-      const end = at + this.buffer.copy(copy.buffer, at, this.#starts[i], this.#ends[i])
+      const end = at + this.buffer.copy(copy.buffer, at, this.#bounds[2 * i], this.#bounds[2 * i + 1])
       copy.add(at, end)
       at = end
     }
@@ -85,15 +85,15 @@ export class Arguments {
   reset(buffer: Buffer): void {
     this.buffer = buffer
     this.count = 0
-    if (this.#starts.length > KEPT_CAPACITY) this.#resize(INITIAL_CAPACITY)
+    if (this.#bounds.length > 2 * KEPT_CAPACITY) this.#resize(INITIAL_CAPACITY)
   }
 
   /** For the parser: adds the argument `buffer[start, end)`. Amortised O(1). */
   add(start: number, end: number): void {
     const i = this.count
-    if (i === this.#starts.length) this.#resize(i * 2)
-    this.#starts[i] = start
-    this.#ends[i] = end
+    if (2 * i === this.#bounds.length) this.#resize(i * 2)
+    this.#bounds[2 * i] = start
+    this.#bounds[2 * i + 1] = end
     this.count = i + 1
   }
 
@@ -101,19 +101,13 @@ export class Arguments {
   rebase(buffer: Buffer, distance: number): void {
     this.buffer = buffer
     if (distance === 0) return
-    for (let i = 0; i < this.count; i++) {
-      this.#starts[i] = (this.#starts[i] as number) - distance
-      this.#ends[i] = (this.#ends[i] as number) - distance
-    }
+    for (let at = 0; at < 2 * this.count; at++) this.#bounds[at] = (this.#bounds[at] as number) - distance
   }
 
   #resize(capacity: number): void {
-    const starts = new Int32Array(capacity)
-    const ends = new Int32Array(capacity)
-    starts.set(this.#starts.subarray(0, this.count))
-    ends.set(this.#ends.subarray(0, this.count))
-    this.#starts = starts
-    this.#ends = ends
+    const bounds = new Int32Array(2 * capacity)
+    bounds.set(this.#bounds.subarray(0, 2 * this.count))
+    this.#bounds = bounds
   }
 }
 
