@@ -16,9 +16,10 @@ import {
   COLLECTED_BYTES,
   MAX_IDLE_BYTES,
   MAX_IDLE_INSTANCE_BYTES,
+  MAX_MEMORY_BYTES,
   MAX_RUN_MS,
-  MAX_SHARED_BYTES,
   MAX_STARTED_SCRIPTS,
+  MIN_MEMORY_BYTES,
 } from './options.ts'
 import type { Script } from './script.ts'
 import { type ScriptClient, SlicedRun } from './sliced-run.ts'
@@ -32,6 +33,8 @@ export interface ScriptEngineOptions {
   readonly random: Random
   /** `REDIS_VERSION` in scripts, such as `7.0.15`. */
   readonly redisVersion: string
+  /** The memory limit of a script, within `MIN_MEMORY_BYTES` and `MAX_MEMORY_BYTES` (default). */
+  readonly memoryBytes?: number
   /** See `ScriptHost.log`. */
   readonly log: (level: number, message: string, user: string) => void
 }
@@ -46,6 +49,7 @@ const NO_SHARED_MEMORY = 'Error running script, not enough memory: other scripts
 export class ScriptEngine {
   readonly #options: ScriptEngineOptions
   readonly #version: number
+  readonly #maxBytes: number
   /** The last one was used last. */
   readonly #idle: LuaInstance[] = []
   #idleBytes = 0
@@ -67,6 +71,7 @@ export class ScriptEngine {
 
   constructor(options: ScriptEngineOptions) {
     this.#options = options
+    this.#maxBytes = Math.max(MIN_MEMORY_BYTES, Math.min(MAX_MEMORY_BYTES, options.memoryBytes ?? MAX_MEMORY_BYTES))
     const isDue = (): boolean => {
       if (options.clock.now() - this.#startedMs > MAX_RUN_MS) throw new ScriptStopped(TOO_LONG)
       return false
@@ -171,7 +176,7 @@ export class ScriptEngine {
         grownBytes += bytes
         this.#sharedBytes += bytes
         this.#allocatedBytes += bytes
-        if (this.#sharedBytes > MAX_SHARED_BYTES) throw new ScriptStopped(NO_SHARED_MEMORY)
+        if (this.#sharedBytes > this.#maxBytes) throw new ScriptStopped(NO_SHARED_MEMORY)
       },
       log: (level, message) => this.#options.log(level, message, input.user),
     }
@@ -204,7 +209,7 @@ export class ScriptEngine {
       return instance
     }
     this.#module ??= new WebAssembly.Module(LUA_WASM)
-    const instance = new LuaInstance(this.#module, user, this.#version, this.newSeed())
+    const instance = new LuaInstance(this.#module, user, this.#version, this.newSeed(), this.#maxBytes)
     this.#allocatedBytes += instance.memoryBytes
     return instance
   }

@@ -2,12 +2,12 @@
  * LuaInstance: one Lua state in a WebAssembly module of its own (`lua/engine.c`).
  *
  * The module copies all strings, so scripts do not see the memory of this process. A script that
- * needs more than `MAX_MEMORY_BYTES` fails, and a trap, such as an overflow of the stack, ends the
+ * needs more than its memory limit fails, and a trap, such as an overflow of the stack, ends the
  * instance and nothing else. The host stops a script in the same way, with an exception that Lua
  * cannot catch. The module calls the host regularly, whatever code it runs (`lua/meter.wat`).
  */
 import { hash } from 'node:crypto'
-import { INITIAL_BYTES, MAX_MEMORY_BYTES } from './options.ts'
+import { INITIAL_BYTES } from './options.ts'
 import type { Script } from './script.ts'
 
 /** The types of RESP2 or RESP3. */
@@ -93,11 +93,11 @@ export class LuaInstance {
   #pending: Promise<Buffer> | null = null
 
   /** `redisVersion` has one byte for each part. `seed` has 32 bits. */
-  constructor(module: WebAssembly.Module, user: string, redisVersion: number, seed: number) {
+  constructor(module: WebAssembly.Module, user: string, redisVersion: number, seed: number, maxBytes: number) {
     this.user = user
     this.#memory = new WebAssembly.Memory({
       initial: INITIAL_BYTES / PAGE_BYTES,
-      maximum: MAX_MEMORY_BYTES / PAGE_BYTES,
+      maximum: Math.floor(maxBytes / PAGE_BYTES),
     })
     this.#heap = Buffer.from(this.#memory.buffer)
     const instance = new WebAssembly.Instance(module, {

@@ -14,12 +14,14 @@ export const MS_PER_KEY = 0.25
 /** Limit for a script without keys, including all waits. */
 export const MAX_TOTAL_MS = 600_000
 
-/** Memory limit of one script: its values, arguments and reply. */
+/**
+ * The range of the memory limit of one script: its values, arguments and reply. The scripts without
+ * keys may grow by the same amount together.
+ */
+export const MIN_MEMORY_BYTES = 32 * 1024 * 1024
 export const MAX_MEMORY_BYTES = 64 * 1024 * 1024
 /** An instance begins with this memory. The same as `INITIAL_MEMORY` in `lua/build.sh`. */
 export const INITIAL_BYTES = 2 * 1024 * 1024
-/** Limit for the growth of all scripts without keys together. Higher: more outside the store. */
-export const MAX_SHARED_BYTES = 64 * 1024 * 1024
 /**
  * With this many scripts without keys in progress, the next ones wait, except for the first one of
  * a user. Each has the memory of an instance.

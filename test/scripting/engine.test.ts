@@ -234,6 +234,17 @@ test('a script that needs too much memory or stack ends alone', () => {
   }
 })
 
+test('the memory limit of a script is an option, within its range', () => {
+  const holds = (mib: number, megabytes: number): boolean => {
+    const options = { clock: new FakeClock(), random: new SeededRandom(1), redisVersion: '7.0.15', log() {} }
+    const engine = new ScriptEngine({ ...options, memoryBytes: mib * 2 ** 20 })
+    return (
+      run(engine, `local t = {} for i = 1, ${10 * megabytes} do t[i] = ('x'):rep(1e5) .. i end return 1`) === ':1\r\n'
+    )
+  }
+  assert.equal([holds(1, 12), holds(1, 34), holds(64, 34), holds(1000, 70)], [true, false, true, false])
+})
+
 test('a reply that contains itself ends with an error', () => {
   const reply = run(newEngine(), 'local t = {} t[1] = t return t')
   assert.match(reply, /^(\*1\r\n){1001}-ERR reached lua stack limit\r\n$/)

@@ -325,7 +325,8 @@ export class RespServer {
       else if (level === 2) logger.info({}, line)
       else logger.warn({}, line)
     }
-    return new ScriptEngine({ clock, random, redisVersion: REDIS_VERSION, log })
+    const memoryBytes = this.#options.clientMemory.limits.totalBytes
+    return new ScriptEngine({ clock, random, redisVersion: REDIS_VERSION, log, memoryBytes })
   }
 
   #buildContext(table: CommandTable, cluster: boolean, tls: ClientTls | undefined): ConnectionContext {
