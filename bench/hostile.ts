@@ -1,15 +1,18 @@
 /**
  * Checks the default size of the store: three members have the options that a container limit gives
  * them. They are filled, and one of them is attacked in all ways of `hostile-clients.ts`: first one
- * after the other, then all at once. They run the bundle, as the image does: the source needs more.
+ * after the other, then all at once. The kernel kills it at the limit, and the benchmark fails. They
+ * run the bundle, as the image does: the source needs more.
  */
 import { setMaxListeners } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readMachine } from '../src/config/machine.ts'
 import { readOptions } from '../src/config/options.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { RawClient } from '../test/support/raw-resp.ts'
 import { runProgram } from './children.ts'
+import { joinGroup, removeGroup } from './control-group.ts'
 import { ATTACKS, type Attack } from './hostile-clients.ts'
 import { Loader, REDIS } from './loader.ts'
 import { BOTH_CORES, HOST } from './machine.ts'
@@ -37,7 +40,7 @@ export async function measureHostile({ quick }: Plan): Promise<Section> {
     rows.push(await attack(join(folder, 'dist/main.js'), limitMib, quick ? 6 : 10))
   return {
     title: 'A full pod under hostile clients',
-    text: `The resident memory of the attacked one of three members, in MiB. Bold figures are above the limit. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,
+    text: `The memory of the attacked one of three members, in MiB, as the kernel counts it for the limit. It was not killed. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,
     head: ['container limit', 'store', 'full', 'one attack at a time', 'all at once', 'after `FLUSHALL`'],
     rows,
     notes: [],
@@ -59,17 +62,23 @@ async function attack(main: string, limitMib: number, seconds: number): Promise<
     },
   )
   const victim = members[0] as ServerProcess
+  // What the process has allocated so far is not counted in its new group.
+  const startBytes = victim.anonymousBytes()
+  const group = joinGroup('memory', victim.pid, { 'memory.limit_in_bytes': limitMib * MIB - startBytes })
   try {
+    if (group === null) throw new Error('needs root, and control groups of version 1')
     const loader = await Loader.connect(victim.port, REDIS)
     await loader.set(Math.ceil((FILL_SHARE * maxMemoryBytes) / VALUE.length), (i) => `small-${i}`, VALUE)
     loader.close()
-    const fullBytes = victim.residentBytes()
+    const fullBytes = victim.anonymousBytes()
     const target = { resp: victim.port, http: victim.httpPort as number, text, grpc, maxClients }
     const during = async (attacks: readonly Attack[], ms: number): Promise<number> => {
       const signal = AbortSignal.timeout(ms)
       setMaxListeners(0, signal)
       await Promise.all(attacks.map((run) => run(target, signal)))
-      return victim.peakBytes()
+      // Throws if the member has ended.
+      victim.residentBytes()
+      return startBytes + Number(readFileSync(`${group}/memory.max_usage_in_bytes`, 'latin1'))
     }
     let singleBytes = 0
     for (const [name, run] of Object.entries(ATTACKS)) {
@@ -81,18 +90,11 @@ async function attack(main: string, limitMib: number, seconds: number): Promise<
     const client = await RawClient.connect({ host: HOST, port: victim.port })
     await client.ask('FLUSHALL')
     client.close()
-    const flushedBytes = await victim.settledBytes(15_000)
-    const judged = (bytes: number): string => (bytes < limitMib * MIB ? mib(bytes) : `**${mib(bytes)}**`)
-    return [
-      String(limitMib),
-      mib(maxMemoryBytes),
-      mib(fullBytes),
-      judged(singleBytes),
-      judged(peakBytes),
-      mib(flushedBytes),
-    ]
+    await victim.settledBytes(15_000)
+    return [limitMib * MIB, maxMemoryBytes, fullBytes, singleBytes, peakBytes, victim.anonymousBytes()].map(mib)
   } finally {
     for (const member of members) await member.end()
+    if (group !== null) removeGroup(group)
   }
 }
 

@@ -73,6 +73,15 @@ export class ServerProcess {
     moveToCores(this.#child.pid, cores)
   }
 
+  get pid(): number {
+    return this.#child.pid
+  }
+
+  /** The resident memory without files, which the kernel can drop and read again. */
+  anonymousBytes(): number {
+    return this.#statusBytes('RssAnon')
+  }
+
   residentBytes(): number {
     return this.#statusBytes('VmRSS')
   }

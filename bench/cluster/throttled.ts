@@ -3,12 +3,12 @@
  * two million keys and clients that read. The CPU quota of the kernel limits the process (cgroups
  * version 1). If it is not available, the process is stopped and resumed ten times per second.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
 import { RESP_PORT } from '../../test/support/networked-members.ts'
 import { RawClient } from '../../test/support/raw-resp.ts'
+import { joinGroup, removeGroup } from '../control-group.ts'
 import { mixedKey } from '../loader.ts'
 import type { Figure } from './figure.ts'
 import { fillMembers } from './loading.ts'
@@ -25,8 +25,6 @@ const SHARE = 0.2
 const VALUE = 'x'.repeat(32)
 const READ_EVERY_MS = 5
 const ANSWER_MS = 10_000
-const CGROUPS = '/sys/fs/cgroup/cpu'
-const GROUP_PREFIX = 'jackdaw-bench-'
 
 export async function measureThrottled(quick: boolean): Promise<Figure[]> {
   const [keys, minutes] = quick ? [QUICK_KEYS, QUICK_MINUTES] : [KEYS, MINUTES]
@@ -93,36 +91,24 @@ async function changes(members: NetworkedMembers): Promise<Changes> {
 class Throttle {
   readonly how: string
   readonly #pid: number
-  readonly #group = `${CGROUPS}/${GROUP_PREFIX}${process.pid}`
+  readonly #group: string | null
   readonly #timers: NodeJS.Timeout[] = []
   readonly #closeAtExit = (): void => this.close()
 
   constructor(pid: number) {
     this.#pid = pid
-    this.how = this.#limit() ? 'CPU quota' : 'stopped and resumed'
-    if (this.how !== 'CPU quota') this.#cycle()
+    const periodMicros = PERIOD_MS * 1_000
+    this.#group = joinGroup('cpu', pid, { 'cpu.cfs_period_us': periodMicros, 'cpu.cfs_quota_us': periodMicros * SHARE })
+    this.how = this.#group === null ? 'stopped and resumed' : 'CPU quota'
+    if (this.#group === null) this.#cycle()
     process.on('exit', this.#closeAtExit)
   }
 
   close(): void {
     process.off('exit', this.#closeAtExit)
     for (const timer of this.#timers) clearInterval(timer)
-    if (this.how !== 'CPU quota') process.kill(this.#pid, 'SIGCONT')
+    if (this.#group === null) process.kill(this.#pid, 'SIGCONT')
     else removeGroup(this.#group)
-  }
-
-  #limit(): boolean {
-    removeStaleGroups()
-    try {
-      mkdirSync(this.#group)
-      writeFileSync(`${this.#group}/cpu.cfs_period_us`, String(PERIOD_MS * 1_000))
-      writeFileSync(`${this.#group}/cpu.cfs_quota_us`, String(PERIOD_MS * 1_000 * SHARE))
-      writeFileSync(`${this.#group}/cgroup.procs`, String(this.#pid))
-      return true
-    } catch {
-      removeGroup(this.#group)
-      return false
-    }
   }
 
   #cycle(): void {
@@ -132,26 +118,5 @@ class Throttle {
         setTimeout(() => process.kill(this.#pid, 'SIGCONT'), PERIOD_MS * (1 - SHARE))
       }, PERIOD_MS),
     )
-  }
-}
-
-/** Moves all processes out of a control group and deletes it. */
-function removeGroup(group: string): void {
-  if (!existsSync(group)) return
-  try {
-    for (const pid of readFileSync(`${group}/cgroup.procs`, 'utf8').split('\n').filter(Boolean))
-      writeFileSync(`${CGROUPS}/cgroup.procs`, pid)
-    rmdirSync(group)
-  } catch {
-    // The group still has a process that is ending. The next run deletes it.
-  }
-}
-
-/** Deletes empty groups of earlier runs that were killed. */
-function removeStaleGroups(): void {
-  if (!existsSync(CGROUPS)) return
-  for (const name of readdirSync(CGROUPS)) {
-    const group = `${CGROUPS}/${name}`
-    if (name.startsWith(GROUP_PREFIX) && readFileSync(`${group}/cgroup.procs`, 'utf8') === '') removeGroup(group)
   }
 }
