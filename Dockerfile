@@ -14,12 +14,14 @@ FROM node:26-trixie-slim
 LABEL org.opencontainers.image.title="Jackdaw" \
       org.opencontainers.image.description="A Kubernetes-native replicated in-memory cache: every pod answers every key" \
       org.opencontainers.image.licenses="MIT"
+RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 \
+    && rm -rf /var/lib/apt/lists/*
 # Entries are stored outside the JavaScript heap (maxMemoryBytes). scripts/node-flags.ts explains the
 # flags, and the variables that let released memory go back to the system.
 ENV NODE_ENV=production \
     NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc" \
-    MALLOC_MMAP_THRESHOLD_=2097152 \
-    MALLOC_TRIM_THRESHOLD_=16777216 \
+    LD_PRELOAD=libjemalloc.so.2 \
+    MALLOC_CONF=narenas:1,dirty_decay_ms:1000,background_thread:true \
     JACKDAW_HOST="*" \
     JACKDAW_PROTECTED_MODE=off \
     JACKDAW_DATA_DIR=/data

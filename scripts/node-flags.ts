@@ -15,8 +15,11 @@
 export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc', '--heap-growing-percent=100']
 
 /**
- * Variables for the allocator of glibc, which `Dockerfile` repeats. By default, it raises the size
- * from which it maps memory to that of the largest freed block. The segments of the store then come
- * from its heap, and do not go back to the system when they are released.
+ * Variables for the allocator, which `Dockerfile` repeats. That of glibc keeps most freed memory,
+ * so the peaks of connections, buffers and scripts add up, and released segments of the store stay
+ * resident. jemalloc (Debian: `libjemalloc2`) gives pages back that were unused for a second.
  */
-export const MALLOC_VARIABLES: readonly string[] = ['MALLOC_MMAP_THRESHOLD_=2097152', 'MALLOC_TRIM_THRESHOLD_=16777216']
+export const MALLOC_VARIABLES: readonly string[] = [
+  'LD_PRELOAD=libjemalloc.so.2',
+  'MALLOC_CONF=narenas:1,dirty_decay_ms:1000,background_thread:true',
+]

@@ -31,7 +31,7 @@ copies: 2
 zoneLabel: ""
 
 # -- Memory for entries in each pod, such as `256MiB` or a number of bytes. Keep it at least 200 MiB
-# below the memory limit. Empty: 85 % of the memory limit less 200 MiB.
+# below the memory limit. Empty: 85 % of the memory limit less 280 MiB.
 maxMemoryBytes: ""
 
 # -- Lowest level that is logged: debug, info, warn, error or silent.

@@ -161,16 +161,16 @@ const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow',
  * repeats the rule.
  */
 const STORE_SHARE = 0.85
-const MARGIN_BYTES = 200 * MIB
+const MARGIN_BYTES = 280 * MIB
 /** For a container that is too small for the margin. */
 const LEAST_STORE_SHARE = 0.25
 
 /** The default of `maxInputBytes` is this share of `maxMemoryBytes`, up to a limit. */
-const DEFAULT_INPUT_SHARE = 1 / 8
+const DEFAULT_INPUT_SHARE = 1 / 16
 const MOST_DEFAULT_INPUT_BYTES = 128 * MIB
 
 /** By default, a protocol server accepts one connection for so much of the container's memory. */
-const BYTES_PER_CLIENT = 256 * KIB
+const BYTES_PER_CLIENT = 512 * KIB
 const DEFAULT_CLIENTS = 10_000
 
 export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]> } = {
@@ -395,7 +395,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'size', min: MIB, max: 1024 * GIB },
     fallback: (_, { memoryLimitBytes: limit }) =>
       limit === null ? GIB : Math.floor(Math.max(MIB, limit * LEAST_STORE_SHARE, limit * STORE_SHARE - MARGIN_BYTES)),
-    fallbackText: '85 % of the container limit less 200MiB, at least 25 %; without a limit 1GiB',
+    fallbackText: '85 % of the container limit less 280MiB, at least 25 %; without a limit 1GiB',
     doc: 'Memory for entries, including their indexes.',
     higher: 'more entries fit; too close to the container limit, the kernel kills the process',
     lower: 'eviction starts earlier',
@@ -437,8 +437,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'size', min: MIB, max: 64 * GIB },
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB }) =>
       Math.max(2 * maxBodyBytes, Math.min(MOST_DEFAULT_INPUT_BYTES, Math.floor(maxMemoryBytes * DEFAULT_INPUT_SHARE))),
-    fallbackText: 'an eighth of `maxMemoryBytes` up to 128MiB, at least twice `maxBodyBytes`',
-    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Above it, the connection that uses the most is closed.',
+    fallbackText: 'a sixteenth of `maxMemoryBytes` up to 128MiB, at least twice `maxBodyBytes`',
+    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Above it, the connection that uses the most is closed. Also the memory limit of a script, within 32MiB and 64MiB.',
     higher: 'more large requests can arrive at the same time',
     lower: 'large requests that arrive at the same time are rejected earlier',
   },
@@ -446,7 +446,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'count', min: 1, max: 1_000_000 },
     fallback: (_, { memoryLimitBytes }) =>
       Math.min(DEFAULT_CLIENTS, Math.ceil((memoryLimitBytes ?? Number.POSITIVE_INFINITY) / BYTES_PER_CLIENT)),
-    fallbackText: '10000, or 4 for each MiB of the container limit if that is less',
+    fallbackText: '10000, or 2 for each MiB of the container limit if that is less',
     doc:
       'Maximum number of connections of each protocol server (HTTP, RESP, text, gRPC). Further connections receive an error and are closed. At the start, ' +
       'the value is lowered to what the limit of open files allows: (limit - 256) / 4.',

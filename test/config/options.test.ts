@@ -79,7 +79,7 @@ test('all options have defaults', () => {
     maxKeyBytes: 1024,
     maxValueBytes: 8 * MIB,
     maxBodyBytes: 16 * MIB,
-    maxInputBytes: 128 * MIB,
+    maxInputBytes: 64 * MIB,
     maxClients: 10_000,
     outputBufferLimitBytes: 32 * MIB,
     idleTimeoutMs: 0,
@@ -199,9 +199,9 @@ test("the container's memory decides about the store, the input and the connecti
     const { maxMemoryBytes, maxInputBytes, maxClients } = read([], {}, { memoryLimitBytes: mib * 2 ** 20 })
     return [Math.floor(maxMemoryBytes / 2 ** 20), Math.floor(maxInputBytes / 2 ** 20), maxClients]
   }
-  assert.equal(limits(256), [64, 32, 1024])
-  assert.equal(limits(768), [452, 56, 3072])
-  assert.equal(limits(4096), [3281, 128, 10_000])
+  assert.equal(limits(256), [64, 32, 512])
+  assert.equal(limits(768), [372, 32, 1536])
+  assert.equal(limits(4096), [3201, 128, 8192])
   assert.is(read(['--max-memory-bytes', '10GiB'], {}, { memoryLimitBytes: 10 * GIB }).maxMemoryBytes, 10 * GIB)
 })
 

@@ -1,4 +1,5 @@
 /** A real member gives memory back, and says what more of it would bring. */
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,7 +10,10 @@ import { NOT_LINUX, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 import { jackdaw } from './cli/command-line.ts'
 
-const test = skipIf(NOT_LINUX, suite('integration: memory'))
+const env = Object.fromEntries(MALLOC_VARIABLES.map((variable) => variable.split('=')))
+/** The dynamic linker complains if it does not find the library. */
+const NO_JEMALLOC = spawnSync(process.execPath, ['--version'], { env }).stderr.length > 0 ? 'needs jemalloc' : null
+const test = skipIf(NOT_LINUX ?? NO_JEMALLOC, suite('integration: memory'))
 
 function statusMib({ child }: LoneMember, field: 'VmRSS' | 'VmHWM'): number {
   const status = readFileSync(`/proc/${child.pid}/status`, 'latin1')
@@ -17,7 +21,6 @@ function statusMib({ child }: LoneMember, field: 'VmRSS' | 'VmHWM'): number {
 }
 
 async function withMember(size: string, use: (member: LoneMember, client: RawClient) => Promise<void>): Promise<void> {
-  const env = Object.fromEntries(MALLOC_VARIABLES.map((variable) => variable.split('=')))
   const member = await startLoneMember({ env, options: { 'max-memory-bytes': size } })
   const client = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
   try {

@@ -154,7 +154,7 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- if .Values.maxMemoryBytes -}}
 {{ include "jackdaw.bytes" .Values.maxMemoryBytes }}
 {{- else if $limit -}}
-{{ maxf (subf (mulf $limit 0.85) 209715200) (mulf $limit 0.25) | int64 }}
+{{ maxf (subf (mulf $limit 0.85) 293601280) (mulf $limit 0.25) | int64 }}
 {{- else -}}
 1073741824
 {{- end -}}
