@@ -1,8 +1,8 @@
 /**
  * Checks the default size of the store: three members have the options that a container limit gives
  * them. They are filled, and one of them is attacked in all ways of `hostile-clients.ts`: first one
- * after the other, then all at once. The kernel kills it at the limit, and the benchmark fails. They
- * run the bundle, as the image does: the source needs more.
+ * after the other, then all at once. If it reaches the limit, the kernel kills it and the benchmark
+ * fails. The members run the bundle, as the image does: the source needs more.
  */
 import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
