@@ -9,6 +9,8 @@
  * After a lost connection, the client repeats reads, and writes with the same result after a second
  * execution (`set` without a condition, `setMany`, `delete`, `expire`, `persist`, `flush`). It does
  * not repeat `set` with a condition and `increment`, which then fail with `OutcomeUnknownError`.
+ *
+ * The examples assume `const cache = new JackdawClient(...)` and an empty cache.
  */
 import { OutcomeUnknownError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
@@ -87,7 +89,14 @@ export class JackdawClient {
   readonly #near: NearCache | null
   readonly #loads: Loads
 
-  /** Connects with the first call. Throws `RangeError` or `TypeError` for invalid options. */
+  /**
+   * Connects with the first call. Throws `RangeError` or `TypeError` for invalid options.
+   *
+   * @example
+   * const cache = new JackdawClient({ addresses: ['jackdaw:6379'] })
+   * await cache.ping()
+   * await cache.close()
+   */
   constructor(options: ClientOptions = {}) {
     const settings = readOptions(options)
     this.#sender = new Sender(settings)
@@ -95,7 +104,13 @@ export class JackdawClient {
     this.#loads = new Loads(this.#sender, this.#near, settings.clock)
   }
 
-  /** Returns the value, or null if the key does not exist. */
+  /**
+   * Returns the value, or null if the key does not exist.
+   *
+   * @example
+   * await cache.set('icon', Uint8Array.of(1, 2, 3))
+   * console.log(await cache.get('icon')) // <Buffer 01 02 03>
+   */
   async get(key: Key, options: CallOptions = {}): Promise<Buffer | null> {
     if (this.#near?.covers(key) !== true) return bytesOrNull(await this.#read(key, ['GET', key], options))
     const { signal, ...shared } = checkObject(options)
@@ -107,7 +122,14 @@ export class JackdawClient {
     return entry?.value ?? null
   }
 
-  /** Returns the value as UTF-8. */
+  /**
+   * Returns the value as UTF-8.
+   *
+   * @example
+   * await cache.set('greeting', 'hello')
+   * console.log(await cache.getText('greeting')) // hello
+   * console.log(await cache.getText('missing')) // null
+   */
   async getText(key: Key, options: CallOptions = {}): Promise<string | null> {
     return (await this.get(key, options))?.toString() ?? null
   }
@@ -115,18 +137,35 @@ export class JackdawClient {
   /**
    * Returns the parsed JSON value, or null if the key does not exist. `T` is not checked. Rejects
    * with `NotJsonError`.
+   *
+   * @example
+   * await cache.setJson('user:7', { name: 'Ada' })
+   * console.log(await cache.getJson('user:7')) // { name: 'Ada' }
    */
   async getJson<T = unknown>(key: Key, options: CallOptions = {}): Promise<T | null> {
     const value = await this.get(key, options)
     return value === null ? null : parseJson<T>(key, value)
   }
 
-  /** Returns the value with its type and time to live, or null if the key does not exist. */
+  /**
+   * Returns the value with its type and time to live, or null if the key does not exist.
+   *
+   * @example
+   * await cache.set('price', '5')
+   * const { version } = await cache.getEntry('price')
+   * console.log(await cache.set('price', '6', { ifVersion: version })) // true
+   */
   async getEntry(key: Key, options: CallOptions = {}): Promise<StoredEntry | null> {
     return entryOrNull(await this.#read(key, ['GETENTRY', key], options))
   }
 
-  /** Returns false if the condition was not met. */
+  /**
+   * Returns false if the condition was not met.
+   *
+   * @example
+   * await cache.set('greeting', 'hello', { ttlMs: 60_000 })
+   * console.log(await cache.set('greeting', 'hi', { ifAbsent: true })) // false
+   */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<boolean> {
     const { ttlMs, tags, ifAbsent = false, ifPresent = false, ifVersion, json = false, ...call } = checkObject(options)
     const condition: Argument[] = []
@@ -142,6 +181,9 @@ export class JackdawClient {
   /**
    * Stores a value as JSON. Throws `TypeError` for values that JSON does not support, such as
    * `undefined`.
+   *
+   * @example
+   * await cache.setJson('user:7', { name: 'Ada' }, { ttlMs: 60_000, tags: ['users'] })
    */
   async setJson(key: Key, value: unknown, options: Omit<SetOptions, 'json'> = {}): Promise<boolean> {
     return this.set(key, toJson(value), { ...checkObject(options), json: true })
@@ -154,6 +196,9 @@ export class JackdawClient {
    *
    * Without `ttlMs`, the remaining TTL stays. Without `tags`, the tags stay. `timeoutMs` applies to
    * each read and write.
+   *
+   * @example
+   * console.log(await cache.updateJson('cart:7', (cart) => [...(cart ?? []), 'pen'])) // [ 'pen' ]
    */
   async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
     const { ttlMs, tags, ...call } = checkObject(options)
@@ -178,6 +223,10 @@ export class JackdawClient {
   /**
    * Returns the number of deleted keys. A key may be missing in it if its deletion was repeated
    * after a lost connection. `timeoutMs` applies to each key.
+   *
+   * @example
+   * await cache.set('user:7', 'Ada')
+   * console.log(await cache.delete(['user:7', 'missing'])) // 1
    */
   async delete(keys: Key | readonly Key[], options: CallOptions = {}): Promise<number> {
     const list = typeof keys === 'string' || keys instanceof Uint8Array ? [keys] : keys
@@ -190,6 +239,10 @@ export class JackdawClient {
   /**
    * Deletes all keys with a prefix, page by page, and returns their number. Keys that are written
    * in the meantime may remain.
+   *
+   * @example
+   * await cache.setMany([['user:7', 'Ada'], ['user:8', 'Grace']])
+   * console.log(await cache.deleteByPrefix('user:')) // 2
    */
   async deleteByPrefix(prefix: Key, options: CallOptions = {}): Promise<number> {
     if (checkKey(prefix).length === 0) throw new RangeError('the prefix is empty; use flush() to delete all keys')
@@ -204,6 +257,11 @@ export class JackdawClient {
   /**
    * Deletes all keys that were written with any of up to 64 tags, in a time that does not depend on
    * their number. Also resolves if some members did not respond, and names them.
+   *
+   * @example
+   * await cache.set('user:7', 'Ada', { tags: ['users'] })
+   * console.log(await cache.invalidateTags(['users'])) // { unreached: [] }
+   * console.log(await cache.getText('user:7')) // null
    */
   async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<InvalidationResult> {
     const command = ['INVALIDATE', 'TAG', ...checkTags(tags)]
@@ -211,7 +269,14 @@ export class JackdawClient {
     return this.#loads.endedBy({ tags }, () => this.#invalidate(command, options))
   }
 
-  /** Same as `invalidateTags`, for the keys with a prefix of 1 to 254 bytes. */
+  /**
+   * Same as `invalidateTags`, for the keys with a prefix of 1 to 254 bytes.
+   *
+   * @example
+   * await cache.set('user:7', 'Ada')
+   * console.log(await cache.invalidatePrefix('user:')) // { unreached: [] }
+   * console.log(await cache.getText('user:7')) // null
+   */
   async invalidatePrefix(prefix: Key, options: CallOptions = {}): Promise<InvalidationResult> {
     return this.#loads.endedBy(null, () => this.#invalidate(['INVALIDATE', 'PREFIX', prefix], options))
   }
@@ -219,6 +284,10 @@ export class JackdawClient {
   /**
    * Returns the values in the order of the keys, with null for missing ones. `timeoutMs` applies to
    * each key.
+   *
+   * @example
+   * await cache.set('user:7', 'Ada')
+   * console.log(await cache.getMany(['user:7', 'missing'])) // [ <Buffer 41 64 61>, null ]
    */
   getMany(keys: readonly Key[], options: CallOptions = {}): Promise<(Buffer | null)[]> {
     return each(keys, (key) => this.get(key, options))
@@ -227,6 +296,9 @@ export class JackdawClient {
   /**
    * Stores all pairs. `timeoutMs` applies to each of them. If the call rejects, some pairs may have
    * been stored.
+   *
+   * @example
+   * await cache.setMany([['user:7', 'Ada'], ['user:8', 'Grace']], { ttlMs: 60_000 })
    */
   async setMany(entries: Iterable<readonly [Key, Value]>, options: WriteOptions = {}): Promise<void> {
     const set = async (pair: readonly [Key, Value]): Promise<void> => {
@@ -235,12 +307,24 @@ export class JackdawClient {
     await each(entries, set, (pair) => pair?.[1]?.length ?? 0)
   }
 
-  /** Same as `getMany` for JSON. */
+  /**
+   * Same as `getMany` for JSON.
+   *
+   * @example
+   * await cache.setJson('user:7', { name: 'Ada' })
+   * console.log(await cache.getManyJson(['user:7', 'missing'])) // [ { name: 'Ada' }, null ]
+   */
   getManyJson<T = unknown>(keys: readonly Key[], options: CallOptions = {}): Promise<(T | null)[]> {
     return each(keys, (key) => this.getJson<T>(key, options))
   }
 
-  /** Same as `setMany` for JSON. */
+  /**
+   * Same as `setMany` for JSON.
+   *
+   * @example
+   * const users = [{ id: 7, name: 'Ada' }, { id: 8, name: 'Grace' }]
+   * await cache.setManyJson(users.map((user) => [`user:${user.id}`, user]), { ttlMs: 60_000 })
+   */
   async setManyJson(entries: Iterable<readonly [Key, unknown]>, options: WriteOptions = {}): Promise<void> {
     const texts = Array.from(checkList(entries), checkPair).map(([key, value]) => [key, toJson(value)] as const)
     await each(
@@ -262,13 +346,25 @@ export class JackdawClient {
    *
    * If any client writes the key during the load, the loaded value is not stored. After a write by
    * this client, later callers start a new load.
+   *
+   * @example
+   * const render = async () => '<h1>Home</h1>'
+   * const page = await cache.getOrSet('page:home', render, { ttlMs: 60_000 })
+   * console.log(page.toString()) // <h1>Home</h1>
    */
   async getOrSet(key: Key, load: () => Value | Promise<Value>, options: LoadOptions = {}): Promise<Buffer> {
     checkLoad(load)
     return this.#loads.getOrSet(key, async () => loadedBytes(await load()), options, 'SET')
   }
 
-  /** Same as `getOrSet` for JSON. Every caller receives its own object. */
+  /**
+   * Same as `getOrSet` for JSON. Every caller receives its own object.
+   *
+   * @example
+   * const loadUser = async (id) => ({ id, name: 'Ada' })
+   * const user = await cache.getOrSetJson('user:7', () => loadUser(7), { ttlMs: 30_000 })
+   * console.log(user.name) // Ada
+   */
   async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions = {}): Promise<T> {
     checkLoad(load)
     return parseJson<T>(
@@ -281,6 +377,10 @@ export class JackdawClient {
    * `getOrSetJson` with a lease: of all processes, only one calls `compute`, and the others wait
    * for its value. The value is not stored if the key is written, deleted or invalidated meanwhile,
    * or if `compute` takes longer than `leaseMs` (default 10 s).
+   *
+   * @example
+   * const buildReport = async () => ({ orders: 42 })
+   * console.log(await cache.getOrCompute('report', 60_000, buildReport)) // { orders: 42 }
    */
   async getOrCompute<T>(
     key: Key,
@@ -296,6 +396,10 @@ export class JackdawClient {
    * Returns the number after the addition. A missing key counts as 0. Exact up to 2^53. Use
    * `command(['INCRBY', ...])` for larger numbers. `ttlMs` applies if the key has no TTL yet, so a
    * counter ends `ttlMs` after its first increment.
+   *
+   * @example
+   * console.log(await cache.increment('requests:ada', 1, { ttlMs: 60_000 })) // 1
+   * console.log(await cache.increment('score', 10)) // 10
    */
   async increment(key: Key, by: number = 1, options: TtlOptions = {}): Promise<number> {
     checkWhole('the increment', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
@@ -310,6 +414,11 @@ export class JackdawClient {
   /**
    * Returns the remaining time in milliseconds, `Infinity` if the value does not expire, or null if
    * the key does not exist.
+   *
+   * @example
+   * await cache.set('greeting', 'hello')
+   * console.log(await cache.ttl('greeting')) // Infinity
+   * console.log(await cache.ttl('missing')) // null
    */
   async ttl(key: Key, options: CallOptions = {}): Promise<number | null> {
     const left = numberOf(await this.#read(key, ['PTTL', key], options))
@@ -317,12 +426,24 @@ export class JackdawClient {
     return left === NO_EXPIRY ? Infinity : left
   }
 
-  /** Returns false if the key does not exist. */
+  /**
+   * Returns false if the key does not exist.
+   *
+   * @example
+   * await cache.set('greeting', 'hello')
+   * console.log(await cache.expire('greeting', 60_000)) // true
+   */
   async expire(key: Key, ttlMs: number, options: CallOptions = {}): Promise<boolean> {
     return numberOf(await this.#write(key, ['PEXPIRE', key, checkTtl(ttlMs)], 'repeatable', options)) === 1
   }
 
-  /** Removes the time to live. Returns false if there was none, or if the key does not exist. */
+  /**
+   * Removes the time to live. Returns false if there was none, or if the key does not exist.
+   *
+   * @example
+   * await cache.set('greeting', 'hello', { ttlMs: 60_000 })
+   * console.log(await cache.persist('greeting')) // true
+   */
   async persist(key: Key, options: CallOptions = {}): Promise<boolean> {
     return numberOf(await this.#write(key, ['PERSIST', key], 'repeatable', options)) === 1
   }
@@ -330,24 +451,49 @@ export class JackdawClient {
   /**
    * Returns keys by prefix and suffix, sorted by their bytes. The loop requests one page at a time.
    * Bytes that are not UTF-8 become U+FFFD.
+   *
+   * @example
+   * await cache.setMany([['user:7', 'Ada'], ['cart:7', 'pen']])
+   * for await (const key of cache.search({ prefix: 'user:' })) console.log(key) // user:7
    */
   async *search(options: SearchOptions = {}): AsyncGenerator<string, void, undefined> {
     for await (const key of this.searchBytes(options)) yield key.toString()
   }
 
-  /** Same as `search`, for keys of any bytes. */
+  /**
+   * Same as `search`, for keys of any bytes.
+   *
+   * @example
+   * const prefix = Uint8Array.of(0xff)
+   * await cache.set(Uint8Array.of(0xff, 0x01), 'hello')
+   * for await (const key of cache.searchBytes({ prefix })) console.log(key) // <Buffer ff 01>
+   */
   async *searchBytes(options: SearchOptions = {}): AsyncGenerator<Buffer, void, undefined> {
     for await (const keys of search(this.#sender, options, false)) yield* keys
   }
 
-  /** Same as `search`, with the value of each key. */
+  /**
+   * Same as `search`, with the value of each key.
+   *
+   * @example
+   * await cache.set('user:7', 'Ada')
+   * for await (const [key, value] of cache.searchEntries({ prefix: 'user:' }))
+   *   console.log(key, value.toString()) // user:7 Ada
+   */
   async *searchEntries(options: SearchOptions = {}): AsyncGenerator<[key: string, value: Buffer], void, undefined> {
     for await (const items of search(this.#sender, options, true)) {
       for (let i = 0; i < items.length; i += 2) yield [String(items[i]), items[i + 1] as Buffer]
     }
   }
 
-  /** Same as `searchEntries` for JSON. Rejects with `NotJsonError` if a value is not JSON. */
+  /**
+   * Same as `searchEntries` for JSON. Rejects with `NotJsonError` if a value is not JSON.
+   *
+   * @example
+   * await cache.setJson('user:7', { name: 'Ada' })
+   * for await (const [key, user] of cache.searchJson({ prefix: 'user:' }))
+   *   console.log(key, user.name) // user:7 Ada
+   */
   async *searchJson<T = unknown>(
     options: SearchOptions = {},
   ): AsyncGenerator<[key: string, value: T], void, undefined> {
@@ -357,37 +503,79 @@ export class JackdawClient {
   /**
    * Returns all keys, unsorted. A key that exists during the whole iteration is returned at least
    * once. It may be returned twice while members change.
+   *
+   * @example
+   * await cache.setMany([['user:7', 'Ada'], ['cart:7', 'pen']])
+   * for await (const key of cache.keys({ match: 'user:*' })) console.log(key) // user:7
    */
   async *keys(options: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
     for await (const key of this.keysBytes(options)) yield key.toString()
   }
 
-  /** Same as `keys`, for keys of any bytes. */
+  /**
+   * Same as `keys`, for keys of any bytes.
+   *
+   * @example
+   * await cache.set(Uint8Array.of(0xff, 0x01), 'hello')
+   * for await (const key of cache.keysBytes()) console.log(key) // <Buffer ff 01>
+   */
   async *keysBytes(options: KeysOptions = {}): AsyncGenerator<Buffer, void, undefined> {
     for await (const keys of scan(this.#sender, options)) yield* keys
   }
 
-  /** Returns the number of keys. */
+  /**
+   * Returns the number of keys.
+   *
+   * @example
+   * await cache.setMany([['user:7', 'Ada'], ['user:8', 'Grace']])
+   * console.log(await cache.size()) // 2
+   */
   async size(options: CallOptions = {}): Promise<number> {
     return numberOf(await this.#sender.one(['DBSIZE'], READ, options))
   }
 
-  /** Deletes all keys. */
+  /**
+   * Deletes all keys.
+   *
+   * @example
+   * await cache.set('greeting', 'hello')
+   * await cache.flush()
+   * console.log(await cache.getText('greeting')) // null
+   */
   async flush(options: CallOptions = {}): Promise<void> {
     await this.#loads.endedBy(null, () => this.#sender.one(['FLUSHALL'], { effect: 'repeatable' }, options))
   }
 
+  /**
+   * Resolves when a member responds.
+   *
+   * @example
+   * await cache.ping()
+   */
   async ping(options: CallOptions = {}): Promise<void> {
     await this.#sender.one(['PING'], READ, options)
   }
 
-  /** Returns the text of INFO from the connected member. */
+  /**
+   * Returns the text of INFO from the connected member.
+   *
+   * @example
+   * const text = await cache.info('server')
+   * console.log(text.split('\r\n')[0]) // # Server
+   */
   async info(section?: string, options: CallOptions = {}): Promise<string> {
     const words = section === undefined ? ['INFO'] : ['INFO', section]
     return bytesOf(await this.#sender.one(words, READ, options)).toString()
   }
 
-  /** Returns INFO of the connected member by section and name. */
+  /**
+   * Returns INFO of the connected member by section and name.
+   *
+   * @example
+   * const { clients } = await cache.stats()
+   * const connections = Number(clients.connected_clients)
+   * console.log(connections > 0) // true
+   */
   async stats(options: CallOptions = {}): Promise<ServerInfo> {
     return parseInfo(await this.info(undefined, options))
   }
@@ -395,6 +583,10 @@ export class JackdawClient {
   /**
    * Executes any command and returns its reply. Throws `TypeError` for commands that change the
    * connection, because all calls share it.
+   *
+   * @example
+   * console.log(await cache.command(['HSET', 'user:7', 'name', 'Ada'])) // 1
+   * console.log(String(await cache.command(['HGET', 'user:7', 'name']))) // Ada
    */
   async command(words: Command, options: RepeatOptions = {}): Promise<Exclude<Reply, ServerError>> {
     const [reply] = await this.#raw([words], options)
@@ -406,6 +598,10 @@ export class JackdawClient {
    * them. The result also contains the errors of single commands, which are not repeated. Without
    * `idempotent`, the outcome of all commands is unknown if the connection is lost before the last
    * reply.
+   *
+   * @example
+   * const replies = await cache.pipeline([['RPUSH', 'jobs', 'a', 'b'], ['LPOP', 'jobs']])
+   * console.log(replies) // [ 2, <Buffer 61> ]
    */
   async pipeline(commands: readonly Command[], options: RepeatOptions = {}): Promise<Reply[]> {
     try {
@@ -416,25 +612,50 @@ export class JackdawClient {
     }
   }
 
-  /** Counters of this client since its start. */
+  /**
+   * Counters of this client since its start.
+   *
+   * @example
+   * const { retries, failedLookUps } = cache.counters()
+   * console.log(retries, failedLookUps) // 0 0
+   */
   counters(): ClientCounters {
     return { ...this.#sender.router.counters, ...this.#loads.counters, nearHits: this.#near?.hits ?? 0 }
   }
 
   /**
    * Rejects new calls. Resolves when the current calls have ended and all connections are closed.
+   *
+   * @example
+   * const write = cache.set('greeting', 'hello')
+   * await cache.close()
+   * console.log(await write) // true
    */
   async close(): Promise<void> {
     await this.#sender.router.close()
     this.#near?.close()
   }
 
-  /** Fails the current calls with `ClientClosedError` and closes all connections immediately. */
+  /**
+   * Fails the current calls with `ClientClosedError` and closes all connections immediately.
+   *
+   * @example
+   * const read = cache.get('greeting')
+   * cache.destroy()
+   * await read.catch((error) => console.log(error.code)) // CLOSED
+   */
   destroy(): void {
     this.#near?.close()
     this.#sender.router.destroy()
   }
 
+  /**
+   * Calls `close` at the end of a block with `await using`.
+   *
+   * @example
+   * await using cache = new JackdawClient({ addresses: ['jackdaw:6379'] })
+   * await cache.set('greeting', 'hello')
+   */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
