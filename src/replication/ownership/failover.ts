@@ -266,7 +266,7 @@ export class Failover {
     const asked = [...round.slots]
     for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
-    const quorum = this.#parts.lease.hasQuorum ? 'most' : present.quorum()
+    const quorum = this.#parts.lease.hasQuorum() ? 'most' : present.quorum()
     const unknownMembers = this.#context.members.unknown()
     const quorumSlots = new SlotSet()
     const minoritySlots = new SlotSet()

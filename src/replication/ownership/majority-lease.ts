@@ -48,11 +48,6 @@ interface Request {
 export class MajorityLease {
   /** No quorum responds, so writes are refused instead of waiting. */
   refusesWrites = false
-  /**
-   * A quorum responds, so this member may accept writes, and its new terms must win. The view may
-   * count no majority then, because it ignores members that are being scaled down.
-   */
-  hasQuorum = false
   readonly #context: Context
   readonly #isNeeded: boolean
   readonly #electorate: Electorate
@@ -70,6 +65,8 @@ export class MajorityLease {
   /** The `primaryVersion` for which `#held` has all slots, or 0. */
   #completeVersion = 0
   #noQuorumSinceMs: number | null = null
+  /** Of the last count. */
+  #voters: Voters | null = null
   #closed = false
 
   constructor(context: Context) {
@@ -92,6 +89,18 @@ export class MajorityLease {
     if (!this.#isNeeded || this.refusesWrites) return false
     const { clock, table } = this.#context
     return this.#completeVersion !== table.primaryVersion || clock.turn() >= this.#untilMs
+  }
+
+  /**
+   * Whether a quorum responds, so that this member may accept writes, and its new terms must win.
+   * The view may count no majority then, because it ignores members that are being scaled down.
+   * The last confirmation of a member that is no longer present does not count.
+   */
+  hasQuorum(): boolean {
+    if (this.#voters === null) return false
+    const { clock, view } = this.#context
+    const votes = [...view().present()].flatMap(({ name }) => this.#confirmations.get(name) ?? [])
+    return quorumUntilMs(this.#voters, votes) > clock.now()
   }
 
   primariesChanged(): void {
@@ -186,13 +195,13 @@ export class MajorityLease {
     this.#held = held
     this.#untilMs = untilMs
     this.#completeVersion = held.size === slots.size ? table.primaryVersion : 0
-    this.hasQuorum = quorumUntilMs(voters, all) > nowMs
-    this.#decideRefusal(voters, nowMs)
+    this.#voters = voters
+    this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
   }
 
-  #decideRefusal(voters: Voters, nowMs: number): void {
+  #decideRefusal(hasQuorum: boolean, voters: Voters, nowMs: number): void {
     const { logger, routesChangedSoon, view } = this.#context
-    const sinceMs = this.hasQuorum ? null : (this.#noQuorumSinceMs ?? nowMs)
+    const sinceMs = hasQuorum ? null : (this.#noQuorumSinceMs ?? nowMs)
     this.#noQuorumSinceMs = sinceMs
     const refuses = sinceMs !== null && (view().isMinority || nowMs - sinceMs >= REFUSE_AFTER_MS)
     if (refuses === this.refusesWrites) return

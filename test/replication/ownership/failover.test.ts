@@ -105,7 +105,7 @@ class Scene {
       watermarks,
       failoverFetch: this.failoverFetch,
       lostSlots: { lost: () => {} },
-      lease: { hasQuorum: false },
+      lease: { hasQuorum: () => false },
     })
     for (let slot = 0; slot < 100; slot++) this.table.adopt(slot, term('owner', 5))
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.table.copyReceived(slot)

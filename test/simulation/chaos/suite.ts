@@ -24,6 +24,8 @@ const ONCE: ReadonlyMap<number, string> = new Map([
     610386,
     'a candidate called its copy in sync although the primary was alive and had not been heard for eight seconds',
   ],
+  [975437, 'with refuse, a member that a quorum confirmed accepted writes under a minority term'],
+  [976623, 'a member that had just become isolated took slots at once, on its last confirmations'],
   [740302, 'the new primary confirmed a deletion of a deposed one, which it discarded'],
   [
     960000,
