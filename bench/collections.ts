@@ -3,7 +3,7 @@
  *
  * `node bench/collections.ts [--only hashes,observer,pauses] [--rounds 5]`:
  *
- * - `hashes`: resident memory for a hash of 20 short fields, beside redis-server.
+ * - `hashes`: resident memory for a hash of 20 short fields, beside valkey-server.
  * - `observer`: CPU time of two members for a pipelined SET at the first one, with and without a
  *   client at the second one that tracks keys.
  * - `pauses`: the longest PING at the primary and at the replica of a set, while it grows to a
@@ -23,7 +23,7 @@ import { HOST } from './machine.ts'
 import { ratioText } from './report.ts'
 import { median, spreadOf } from './rounds.ts'
 import { cpuTicks, type Subject } from './server-process.ts'
-import { jackdaw, redisServer } from './servers.ts'
+import { jackdaw, valkeyServer } from './servers.ts'
 
 const BATCH = 1000
 const HASHES = 400_000
@@ -66,9 +66,9 @@ async function bytesPerHash(subject: Subject): Promise<number> {
 }
 
 async function hashes(): Promise<void> {
-  const [own, rival] = [await bytesPerHash(jackdaw('resp')), await bytesPerHash(redisServer())]
+  const [own, rival] = [await bytesPerHash(jackdaw('resp')), await bytesPerHash(valkeyServer())]
   console.table({
-    'bytes per hash': { Jackdaw: own, 'redis-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 },
+    'bytes per hash': { Jackdaw: own, 'valkey-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 },
   })
 }
 

@@ -12,6 +12,7 @@ import { decimals, ratioText, type Section, thousands } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
 import type { ServerProcess, Subject } from './server-process.ts'
 import { temporaryFolder } from './temporary-folder.ts'
+import { throughputChart } from './throughput-chart.ts'
 
 const CONNECTIONS = 50
 const KEYS = 100_000
@@ -78,8 +79,13 @@ export async function measureHttp(
       2,
     ),
   ]
+  const names = subjects.map(({ name }) => name).reverse()
+  const bars = [GET_KEY, GET_LARGE].map((title) => ({
+    title,
+    perSecond: names.map((name) => samples.median(title, name, ({ perSecond }) => perSecond)),
+  }))
   return {
-    title: 'HTTP: GET of a key',
+    title: 'One member: HTTP',
     text:
       `wrk on one core, ${CONNECTIONS} persistent connections, ${KEYS.toLocaleString('en')} keys in random order, responses of 100 B. nginx stores no keys. It ` +
       'always returns the same 100 B and shows the limit of the machine. Goal: 1.3 x Go, and 0.3 x Go for 1 MB.',
@@ -91,6 +97,7 @@ export async function measureHttp(
       row(GET_ALL, jackdaw, null),
     ],
     notes,
+    chart: { name: 'Requests per second over HTTP', file: 'throughput-http.svg', svg: throughputChart(names, bars) },
   }
 }
 

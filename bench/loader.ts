@@ -67,7 +67,7 @@ export class Loader {
     }
     socket.on('error', fail)
     socket.on('close', () => fail(new Error('the server closed the connection')))
-    socket.setTimeout(REPLY_LIMIT_MS, () => fail(new Error(`no response for ${REPLY_LIMIT_MS} ms`)))
+    socket.on('timeout', () => fail(new Error(`no response for ${REPLY_LIMIT_MS} ms`)))
   }
 
   static async connect(port: number, dialect: Dialect): Promise<Loader> {
@@ -103,7 +103,7 @@ export class Loader {
 
   async #send({ request, reply }: Exchange): Promise<void> {
     this.#received = ''
-    this.#socket.write(request, 'latin1')
+    this.#socket.setTimeout(REPLY_LIMIT_MS).write(request, 'latin1')
     while (this.#received.length < reply.length) {
       await new Promise<void>((resolve) => {
         this.#changed = resolve
@@ -113,6 +113,7 @@ export class Loader {
       if (!reply.startsWith(this.#received))
         throw new Error(`unexpected response ${firstDifference(this.#received, reply)}`)
     }
+    this.#socket.setTimeout(0)
   }
 }
 

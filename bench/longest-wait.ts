@@ -24,7 +24,7 @@ const LAST = '+PONG\r\n'
 
 interface Case {
   readonly name: string
-  /** Redis has no such request. */
+  /** Valkey has no such request. */
   readonly http?: true
   readonly run: (server: ServerProcess) => Promise<void>
 }

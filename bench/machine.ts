@@ -19,18 +19,9 @@ interface ProgramRow {
   readonly version: RegExp
 }
 
-export type Program =
-  | 'redis-server'
-  | 'redis-benchmark'
-  | 'valkey-server'
-  | 'faketime'
-  | 'memcached'
-  | 'nginx'
-  | 'wrk'
-  | 'go'
+export type Program = 'redis-benchmark' | 'valkey-server' | 'faketime' | 'memcached' | 'nginx' | 'wrk' | 'go'
 
 const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
-  'redis-server': { package: 'redis-server', versionFlag: '--version', version: /v=(\S+)/ },
   'redis-benchmark': { package: 'redis-tools', versionFlag: '--version', version: /redis-benchmark (\S+)/ },
   'valkey-server': { package: 'valkey-server', versionFlag: '--version', version: /v=(\S+)/ },
   faketime: { package: 'faketime', versionFlag: '--version', version: /Version (\S+)/ },
@@ -82,7 +73,7 @@ export function fasterClock(factor: number): string[] {
 }
 
 /** Returns names and versions of the installed programs. */
-export function describePrograms(programs: readonly Program[] = Object.keys(PROGRAMS) as Program[]): string {
+export function describePrograms(programs: readonly Program[]): string {
   const known = programs.filter(isInstalled)
   return known.map((name) => `${name} ${versionOf(name)}`).join(', ')
 }

@@ -63,7 +63,7 @@ export async function measureMemory(
     ),
   ]
   return {
-    title: 'Memory: bytes per entry',
+    title: 'One member: bytes per entry',
     text:
       `${entries.toLocaleString('en')} entries, keys of ${mixedKey(0).length} B, values of ${VALUE_BYTES} B: ` +
       '(resident memory when full - when empty after a warm-up) / entries. Jackdaw includes its search indexes. Goal: at most 1.0 x the better of the others.',

@@ -1,5 +1,5 @@
 /**
- * The cost of a data directory: SET with and without it, compared to redis-server with `appendonly`
+ * The cost of a data directory: SET with and without it, compared to Valkey with `appendonly`
  * and `appendfsync everysec`. Then the figures of `bench/disk.ts`, which needs no network.
  */
 import { runProgram } from './children.ts'
@@ -36,7 +36,7 @@ export async function measurePersistence(
     title: 'Data on disk: SET, pipeline 16',
     text:
       'Requests per second in memory and with data on disk, synced once a second, the ratio of both, and CPU time in µs per request. ' +
-      'Goal: at least the ratio of redis-server.',
+      'Goal: at least the ratio of valkey-server.',
     head: ['', 'in memory', 'on disk', 'ratio', 'CPU in memory', 'CPU on disk'],
     rows: pairs.map(([memory, disk]) => [
       memory.name,

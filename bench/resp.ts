@@ -1,5 +1,5 @@
 /**
- * Compares RESP with redis-server: GET and SET, with and without pipelines and of large values,
+ * Compares RESP with valkey-server: GET and SET, with and without pipelines and of large values,
  * changes of collections with up to 100,000 items, and a script, with redis-benchmark as the load.
  */
 import { hash } from 'node:crypto'
@@ -8,6 +8,7 @@ import { Loader, REDIS } from './loader.ts'
 import { decimals, ratioText, type Section, thousands } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
 import type { ServerProcess, Subject } from './server-process.ts'
+import { throughputChart } from './throughput-chart.ts'
 
 const CONNECTIONS = 50
 const KEYS = 100_000
@@ -85,7 +86,7 @@ export async function measureResp(
   const cpu = (sample: Sample): number => sample.cpuMicros
   const each = (figure: (name: string) => string): string[] => names.map(figure)
   return {
-    title: 'RESP: GET and SET',
+    title: 'One member: RESP',
     text:
       `redis-benchmark, ${CONNECTIONS} connections, ${KEYS.toLocaleString('en')} keys, values of ${VALUE_BYTES} B. ` +
       'Requests per second, the ratio of both servers (median, minimum and maximum of the rounds), p99 in ms, ' +
@@ -108,6 +109,17 @@ export async function measureResp(
       ...each((name) => decimals(samples.median(what, name, cpu), 2)),
     ]),
     notes,
+    chart: {
+      name: 'Requests per second over RESP',
+      file: 'throughput-resp.svg',
+      svg: throughputChart(
+        names.toReversed(),
+        [...KINDS, ...LARGE_KINDS].map(({ name: title }) => ({
+          title,
+          perSecond: names.toReversed().map((name) => samples.median(title, name, perSecond)),
+        })),
+      ),
+    },
   }
 }
 

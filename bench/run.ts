@@ -5,15 +5,16 @@
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
- * cluster, patience and unsharded. `--traces FOLDER` has further traces for `misses`. `--quick`
- * runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section
- * of a page is written only by a run that has measured all of it.
+ * latency, cluster, patience and unsharded. `--traces FOLDER` has further traces for `misses`.
+ * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
+ * A section of a page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCluster, measurePatience } from './cluster/index.ts'
+import { measureLatency } from './cluster/latency.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
@@ -36,7 +37,7 @@ import { measurePlacement } from './placement.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
-import { goServer, jackdaw, memcached, nginx, redisServer } from './servers.ts'
+import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
 import { measureStore } from './store-figures.ts'
 import { measureMembers } from './three-members.ts'
 
@@ -52,8 +53,8 @@ const MOST_ROUNDS = 100
 const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonly Section[] | null>>> = {
   async resp(plan) {
     if (!has('redis-benchmark')) return null
-    const { installed, notes } = installedRivals('redis-server')
-    return measureResp(plan, [jackdaw('resp'), ...(installed.has('redis-server') ? [redisServer()] : [])], notes)
+    const { installed, notes } = installedRivals('valkey-server')
+    return measureResp(plan, [jackdaw('resp'), ...(installed.has('valkey-server') ? [valkeyServer()] : [])], notes)
   },
 
   async http(plan) {
@@ -65,26 +66,26 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
   },
 
   memory(plan) {
-    const { installed, notes } = installedRivals('redis-server', 'memcached')
-    const redis = installed.has('redis-server') ? [{ ...redisServer(), dialect: REDIS }] : []
+    const { installed, notes } = installedRivals('valkey-server', 'memcached')
+    const valkey = installed.has('valkey-server') ? [{ ...valkeyServer(), dialect: REDIS }] : []
     const memcache = installed.has('memcached') ? [{ ...memcached(), dialect: MEMCACHED }] : []
-    return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...redis, ...memcache], notes)
+    return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...valkey, ...memcache], notes)
   },
 
   store: measureStore,
 
   async persistence(plan) {
     if (!has('redis-benchmark')) return null
-    const { installed, notes } = installedRivals('redis-server')
+    const { installed, notes } = installedRivals('valkey-server')
     const own = [jackdaw('resp'), jackdaw('resp', MAX_MEMORY_MIB, true)] as const
-    const pairs = installed.has('redis-server') ? [own, [redisServer(), redisServer(0, true)] as const] : [own]
+    const pairs = installed.has('valkey-server') ? [own, [valkeyServer(), valkeyServer(0, true)] as const] : [own]
     return [await measurePersistence(plan, pairs, notes), await measureDisk(plan)]
   },
 
   async wait(plan) {
-    const { installed, notes } = installedRivals('redis-server')
-    const redis = installed.has('redis-server') ? [redisServer(MAX_MEMORY_MIB)] : []
-    return measureLongestWait(plan, [jackdaw('resp', MAX_MEMORY_MIB), ...redis], notes)
+    const { installed, notes } = installedRivals('valkey-server')
+    const valkey = installed.has('valkey-server') ? [valkeyServer(MAX_MEMORY_MIB)] : []
+    return measureLongestWait(plan, [jackdaw('resp', MAX_MEMORY_MIB), ...valkey], notes)
   },
 
   async placement(plan) {
@@ -93,8 +94,8 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 
   async members(plan) {
     if (!has('wrk') || !has('redis-benchmark')) return null
-    const { installed, notes } = installedRivals('go', 'redis-server')
-    return measureMembers(plan, installed.has('go') ? await goServer() : null, installed.has('redis-server'), notes)
+    const { installed, notes } = installedRivals('go', 'valkey-server')
+    return measureMembers(plan, installed.has('go') ? await goServer() : null, installed.has('valkey-server'), notes)
   },
 
   large: measureLargeValues,
@@ -104,6 +105,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
   },
 
   hostile: measureHostile,
+
+  async latency() {
+    return hasNetwork() ? measureLatency() : null
+  },
 
   async cluster(plan) {
     return hasNetwork() ? measureCluster(plan.quick) : null
@@ -120,15 +125,18 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
-  bench: { page: MAIN_PAGE, names: ['resp', 'http', 'memory', 'store'] },
+  bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
+  'bench memory': { page: MAIN_PAGE, names: ['memory'] },
+  'bench latency': { page: MAIN_PAGE, names: ['latency'] },
+  'bench members': { page: MAIN_PAGE, names: ['members'] },
+  'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
+  'bench store': { page: PARTS_PAGE, names: ['store'] },
   'bench wait': { page: PARTS_PAGE, names: ['wait'] },
   'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
   'bench placement': { page: PARTS_PAGE, names: ['placement'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
   'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
-  'bench members': { page: MAIN_PAGE, names: ['members'] },
-  'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
 }
 
 const { values: options } = parseArgs({
@@ -189,11 +197,12 @@ function circumstances(part: string): string {
   ]
   const command = ['npm run bench', ...(flags.length === 0 ? [] : ['--', ...flags])].join(' ')
   const when = `\`${command}\`, ${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
-  if (part === 'bench misses') return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
+  if (part === 'bench misses' || part === 'bench memory')
+    return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
   if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
   return wrapped(
-    `${when}; ${describePrograms()}. ` +
-      `Servers on one core, load generators on the other, over loopback. Medians of ${plan.rounds} alternating rounds.`,
+    `${when}; ${describePrograms(['valkey-server', 'redis-benchmark', 'nginx', 'wrk', 'go'])}. ` +
+      `Load average at the start: ${startLoad}. Ratios are medians of ${plan.rounds} alternating rounds.`,
   )
 }
 

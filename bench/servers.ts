@@ -113,15 +113,15 @@ function startMember(
   })
 }
 
-/** With a limit, Redis evicts like Jackdaw. */
-export function redisServer(maxMemoryMib: number = 0, isPersistent: boolean = false): Subject {
+/** With a limit, Valkey evicts like Jackdaw. */
+export function valkeyServer(maxMemoryMib: number = 0, isPersistent: boolean = false): Subject {
   return {
-    name: isPersistent ? 'redis-server, on disk' : 'redis-server',
+    name: isPersistent ? 'valkey-server, on disk' : 'valkey-server',
     async start() {
       const [port] = (await freePorts(1)) as [number]
       return ServerProcess.start({
-        name: 'redis-server',
-        command: programPath('redis-server'),
+        name: 'valkey-server',
+        command: programPath('valkey-server'),
         args: [
           '--port',
           String(port),
@@ -132,7 +132,7 @@ export function redisServer(maxMemoryMib: number = 0, isPersistent: boolean = fa
           '--appendonly',
           isPersistent ? 'yes' : 'no',
           '--dir',
-          temporaryFolder('redis'),
+          temporaryFolder('valkey'),
           '--maxmemory',
           `${maxMemoryMib}mb`,
           '--maxmemory-policy',

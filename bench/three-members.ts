@@ -22,7 +22,7 @@ import { BOTH_CORES, HOST, programPath, SERVER_CORE } from './machine.ts'
 import { ratioText, type Section } from './report.ts'
 import { median, type Plan, spreadOf } from './rounds.ts'
 import type { ServerProcess, Subject } from './server-process.ts'
-import { jackdawMembers, redisServer } from './servers.ts'
+import { jackdawMembers, valkeyServer } from './servers.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
 const CONNECTIONS = 48
@@ -63,11 +63,11 @@ interface Group {
 /** Loads the group for about `seconds`, and returns the number of requests. */
 type Load = (group: Group, seconds: number, connections?: number) => Promise<number>
 
-/** `go` and `hasRedis` are the rivals. Rows without their rival are left out. */
+/** `go` and `hasValkey` are the rivals. Rows without their rival are left out. */
 export async function measureMembers(
   plan: Plan,
   go: Subject | null,
-  hasRedis: boolean,
+  hasValkey: boolean,
   notes: readonly string[],
 ): Promise<Section> {
   const rows: string[][] = []
@@ -104,14 +104,14 @@ export async function measureMembers(
     const [http, get] = [httpLoad(), respLoad('GET')]
     const one = groupOf('one member', await jackdawMembers(1, {}))
     const rival = go && groupOf(go.name, [await go.start()])
-    const redis = hasRedis ? await replicatedRedis(groupOf) : null
+    const valkey = hasValkey ? await replicatedValkey(groupOf) : null
     for (const group of [one, rival]) if (group !== null) await fill(group)
-    if (redis !== null) await fillOverResp(redis)
+    if (valkey !== null) await fillOverResp(valkey)
     await withThree({}, async (three) => {
       await compare('HTTP GET at the primary', http, three, rival, 0.35)
-      await compare('RESP GET at the primary', get, three, redis, 0.15)
-      await compare('RESP SET', respLoad('SET'), three, redis, 0.16)
-      await compare('RESP SET, 300 connections', respLoad('SET', 300), three, redis, 0.33)
+      await compare('RESP GET at the primary', get, three, valkey, 0.15)
+      await compare('RESP SET', respLoad('SET'), three, valkey, 0.16)
+      await compare('RESP SET, 300 connections', respLoad('SET', 300), three, valkey, 0.33)
       await compare('RESP GET by clients that know the slots', await slotLoad([three, one]), three, one, 0.85)
       const idle = await idleShareOf(three, plan)
       const isMet = idle <= IDLE_GOAL ? 'yes' : '**no**'
@@ -170,9 +170,9 @@ async function idleShareOf(group: Group, { quick }: Plan): Promise<number> {
 }
 
 /** Only the primary gets connections. */
-async function replicatedRedis(groupOf: (name: string, servers: readonly ServerProcess[]) => Group): Promise<Group> {
-  const [primary, replica] = [await redisServer().start(), await redisServer().start()]
-  const group = groupOf('redis-server with a replica', [primary, replica])
+async function replicatedValkey(groupOf: (name: string, servers: readonly ServerProcess[]) => Group): Promise<Group> {
+  const [primary, replica] = [await valkeyServer().start(), await valkeyServer().start()]
+  const group = groupOf('valkey-server with a replica', [primary, replica])
   const words = ['-h', HOST, '-p', String(replica.port), '-n', '1', 'replicaof', HOST, String(primary.port)]
   await runProgram(programPath('redis-benchmark'), words, SETTLE_MS)
   return { ...group, asked: [primary] }

@@ -5,6 +5,7 @@ import type { Section } from '../report.ts'
 import { measureFailover } from './failover.ts'
 import type { Figure } from './figure.ts'
 import { measurePlannedStop } from './planned-stop.ts'
+import { measureQueue } from './queue.ts'
 import { measureReplicationLag } from './replication-lag.ts'
 import { measureScaling } from './scaling.ts'
 import { measureThrottled } from './throttled.ts'
@@ -19,6 +20,7 @@ const CLUSTER: Readonly<Record<string, Measure>> = {
   forwarding: measureForwarding,
   'replication lag': measureReplicationLag,
   'cost of replication': measureReplicationCost,
+  queue: measureQueue,
 }
 
 /** Takes about 11 minutes, or 2 if `quick`. */

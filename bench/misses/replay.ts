@@ -12,7 +12,8 @@ export interface Protocol {
   /** The bytes after the line. */
   rest(line: string): number
   readonly miss: string
-  readonly stored: string
+  /** The replies to a write that do not end the replay. */
+  readonly written: readonly string[]
 }
 
 const BATCH = 32
@@ -27,7 +28,7 @@ export function resp(msPerSecond: number): Protocol {
       command('SET', key, 'v'.repeat(bytes), ...(ttl === 0 ? [] : ['PX', String(Math.ceil(ttl * msPerSecond))])),
     rest: (line) => (/^\$\d/.test(line) ? Number(line.slice(1)) + 2 : 0),
     miss: '$-1',
-    stored: '+OK',
+    written: ['+OK'],
   }
 }
 
@@ -37,7 +38,8 @@ export const MEMCACHED: Protocol = {
   set: ({ key, bytes, ttl }) => `ms ${key} ${bytes} T${ttl}\r\n${'v'.repeat(bytes)}\r\n`,
   rest: () => 0,
   miss: 'EN',
-  stored: 'HD',
+  // memcached refuses a write if it cannot evict in the size class. The key then misses again.
+  written: ['HD', 'SERVER_ERROR out of memory storing object'],
 }
 
 /** Spreads the reads over `durationMs`, and returns the miss ratio. Throws if a write fails. */
@@ -69,7 +71,7 @@ export async function replay({ reads }: Trace, port: number, protocol: Protocol,
         keys.add(read.key)
       }
       const replies = await ask([...missed.map(protocol.set), ...batch.map(({ key }) => protocol.get(key))])
-      const refusal = replies.splice(0, missed.length).find((reply) => reply !== protocol.stored)
+      const refusal = replies.splice(0, missed.length).find((reply) => !protocol.written.includes(reply))
       if (refusal !== undefined) throw new Error(`a write has failed: ${refusal}`)
       missed = batch.filter((_, n) => replies[n] === protocol.miss)
       misses += missed.length
