@@ -16,6 +16,7 @@ import { deadPodsRemoved } from './scenarios/dead-pods.ts'
 import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
+import { documentedCommands } from './scenarios/documentation.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
 import { grpcServed } from './scenarios/grpc.ts'
 import { applied, installedByHelm } from './scenarios/install.ts'
@@ -36,6 +37,7 @@ import { allKilledWithVolumes, backupRestored, volumesAdded } from './scenarios/
 import { readSettings, type Settings } from './settings.ts'
 
 const SCENARIOS: readonly Scenario[] = [
+  documentedCommands,
   applied,
   judged,
   installedByHelm,

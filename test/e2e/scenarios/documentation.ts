@@ -1,0 +1,41 @@
+/**
+ * Runs the commands that the first pages give for Kubernetes. Only the addresses of the ingress and
+ * the name of the image differ. The README installs an Ingress without a host, so this scenario
+ * runs before the installation of the others.
+ */
+import { checkedScript, shellBlocks } from '../../support/shell-blocks.ts'
+import { run } from '../command.ts'
+import type { Context, Scenario } from '../scenario.ts'
+
+const IMAGE = 'jackdaw:dev'
+const BLOCK_TIMEOUT_MS = 300_000
+const ROOT = new URL('../../../', import.meta.url).pathname
+
+export const documentedCommands: Scenario = {
+  name: 'the commands of the README and of the page on installation work',
+  timeoutMs: 900_000,
+  long: true,
+  leftOut: ({ image }) => (image === IMAGE ? null : `the commands use the image ${IMAGE}`),
+  async run(context) {
+    try {
+      let said = ''
+      for (const block of shellBlocks('README.md', 'kubernetes')) said += await runBlock(context, block)
+      const codes = said.match(/^Code .*/gm)?.join('; ') ?? 'no responses'
+      if (!/^Code 200 : \d+ \(100\.0 %\)$/.test(codes)) throw new Error(`fortio reports ${codes}`)
+    } finally {
+      await runBlock(context, 'helm uninstall jackdaw --wait --ignore-not-found')
+      await runBlock(context, 'kubectl delete -f deploy.yaml --ignore-not-found')
+    }
+    // The blocks are alternatives.
+    for (const block of shellBlocks('docs/start/kubernetes.md', 'kubernetes'))
+      await runBlock(context, block).finally(() => context.kube.dropNamespace('caches'))
+  },
+}
+
+function runBlock({ settings }: Context, block: string): Promise<string> {
+  const adapted = block
+    .replace(/^(fortio .*)http:\/\/localhost:8080\//m, `${settings.loadPrefix} $1${settings.loadUrl}`)
+    .replace(/^(curl .*)http:\/\/localhost:8080\//gm, `$1${settings.ingressUrl}`)
+    .replace(/image\.repository=\S+/, 'image.repository=jackdaw,image.tag=dev')
+  return run('bash', ['-c', `exec 2>&1; cd '${ROOT}'\n${checkedScript(adapted)}`], { timeoutMs: BLOCK_TIMEOUT_MS })
+}
