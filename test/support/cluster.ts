@@ -68,7 +68,6 @@ export interface Instance {
   readonly uid: string
   readonly clock: HostClock
   readonly node: Node
-  superseded: boolean
   /** Whether its listeners are open. */
   accepting: boolean
 }
@@ -86,6 +85,8 @@ export class Cluster {
   readonly #stops = new Map<Instance, () => void>()
   /** Called for every process before it runs, and after it has ended. */
   watcher: { started(instance: Instance): void; ended(instance: Instance): void } | null = null
+  /** Called when a process has exited because it has heard of a newer one with its name. */
+  onExit: ((instance: Instance) => void) | null = null
   #hosts = 0
 
   constructor(options: ClusterOptions) {
@@ -158,13 +159,13 @@ export class Cluster {
         streams: machine.streams(PEER_PORT),
         discovery: this.platform.discovery(clock),
         replaced: () => {
-          instance.superseded = true
           this.kill(name)
+          this.onExit?.(instance)
         },
         scaledUpAgain: () => this.#restart(instance),
       },
     )
-    const instance: Instance = { name, host, uid, clock, node, superseded: false, accepting: true }
+    const instance: Instance = { name, host, uid, clock, node, accepting: true }
     this.instances.set(name, instance)
     this.platform.create(name, uid, `${host}:${GOSSIP_PORT}`)
     this.watcher?.started(instance)

@@ -24,6 +24,8 @@ const DISTURBING: readonly FaultKind[] = ['pause', 'split', 'deaf', 'one-way', '
 /** The share of exiles in which the member is paused instead of cut off. */
 const PAUSED_EXILES = 0.3
 const LOOK_MS = 100
+/** The kubelet restarts a container that has exited after this time. */
+const RESTART_MS = 1000
 /**
  * After this time, a pod that is not ready no longer delays a stop. The checks at the end report
  * it.
@@ -53,6 +55,7 @@ export class Faults {
     this.#plan = plan
     this.#trace = trace
     cluster.network.rejects = plan.rejects
+    cluster.onExit = (instance) => cluster.clock.after(RESTART_MS, () => this.#startIfWanted(instance.name, instance))
   }
 
   /** Starts all members, with the delays and the partition of the plan. */
