@@ -6,9 +6,9 @@
  * copy is behind, so the owner of the slot is right: an entry that the owner lacks was deleted,
  * expired or evicted. The restored copy discards its entries when the owner's snapshot arrives.
  *
- * An owner may lack entries itself, if it took over without an in-sync copy or is in a minority.
- * Its checkpoint is then *held*: it does not advance, and the replicas are told. What the owner
- * derives from an absent key is only a guess (`model/creation.ts`). A restored copy
+ * An owner may lack entries itself, if it took over without an in-sync copy, is in a minority, or
+ * was fenced. Its checkpoint is then *held*: it does not advance, and the replicas are told.
+ * What the owner derives from an absent key is only a guess (`model/creation.ts`). A restored copy
  * keeps its entries above a held checkpoint and merges them (`sync/copy-merge.ts`). Checkpoints
  * advance again when all expected members have returned. On disk, a held checkpoint follows the
  * purge watermark, because older entries may have been deleted (`tombstones/purge-watermark.ts`).
@@ -119,6 +119,12 @@ export class Checkpoints {
     }
   }
 
+  /** Other members may serve the slots of this one, and keep writes on their disks. O(slots). */
+  holdAll(): void {
+    for (let slot = 0; slot < SLOT_COUNT && this.#options.store.log !== null; slot++)
+      if (this.#table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
+  }
+
   /** The held checkpoints stay held for `HOLD_CHECKPOINT_MS` from now. */
   keepHolding(): void {
     this.#holdUntilMs = this.#options.clock.now() + HOLD_CHECKPOINT_MS
@@ -167,10 +173,8 @@ export class Checkpoints {
     if (members.isAnyAbsent()) this.keepHolding()
     if (table.restored.size > 0 || (store.log !== null && this.#held.size > 0 && members.isAnyAbsent()))
       this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
-    if (view.quorum() !== 'most') {
-      for (let slot = 0; slot < SLOT_COUNT && store.log !== null; slot++)
-        if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
-    } else if (nowMs >= this.#holdUntilMs) {
+    if (view.quorum() !== 'most') this.holdAll()
+    else if (nowMs >= this.#holdUntilMs) {
       for (const slot of this.#held.keys()) if (!table.restored.has(slot)) this.#held.delete(slot)
     }
     if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return

@@ -100,9 +100,11 @@ export class Fence {
 
   #raise(nowMs: number, awayMs: number, fields: object, message: string): void {
     this.#failover.cancelAll()
-    const { clock, logger, table } = this.#context
+    const { checkpoints, clock, logger, table } = this.#context
     const slots = table.primarySet()
     if (slots.size === 0) return
+    // The members that know of a new owner may end before they respond.
+    checkpoints.holdAll()
     const fenceMs = awayMs >= LONG_PAUSE_MS ? LONG_FENCE_MS : FENCE_MS
     const untilMs = nowMs + fenceMs
     this.#untilMs = untilMs

@@ -51,6 +51,8 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [921885, 'an in-sync copy evicted the last entry of its stream, and then discarded all older ones'],
   [943694, 'a candidate took over after its fetch without asking the members that had returned meanwhile'],
   [960565, 'a candidate discarded what it had fetched from a temporary replica that had evicted another key'],
+  [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
+  [982638, 'a paused member never heard of its successors, and their volumes discarded the writes that it lacked'],
 ])
 
 /** One test for each seed. */
