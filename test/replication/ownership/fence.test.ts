@@ -19,7 +19,6 @@ interface Scene {
   readonly clock: FakeClock
   readonly fence: Fence
   /** Whether peers acknowledge continuously. Otherwise they last did so at `lastAckMs`. */
-  /** Peers acknowledge all the time; or did so last at `lastAckMs`. */
   acknowledging: boolean
   lastAckMs: number
   queries: number
@@ -34,7 +33,8 @@ function scene(): Scene {
   slots.add(7)
   const table = { primarySet: () => slots, adopt: () => {} }
   const view = { ring: { names: ['a', 'b'] } }
-  const context = { clock, logger: SILENT, table, view: () => view, routesChangedSoon: () => {} } as unknown as Context
+  const parts = { checkpoints: { holdAll: () => {} }, view: () => view, routesChangedSoon: () => {} }
+  const context = { clock, logger: SILENT, table, ...parts } as unknown as Context
   const made: Scene = {
     clock,
     fence: new Fence(
