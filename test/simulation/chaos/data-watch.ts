@@ -67,6 +67,8 @@ export class DataWatch {
    * virtual time.
    */
   #lacking = new Map<string, number>()
+  /** Tombstones that a copy has purged, by key and version. */
+  readonly #purged = new Set<string>()
   #looking = true
 
   constructor(cluster: Cluster, plan: Plan, parts: DataWatchParts) {
@@ -213,6 +215,7 @@ export class DataWatch {
   }
 
   #beforePurge({ name }: Instance, entry: Entry): void {
+    this.#purged.add(`${entry.keyBytes()} ${formatVersion(entry)}`)
     const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
     if (write === undefined || this.#plan.kind === 'pressure') return
     const ageMs = Math.round(this.#cluster.clock.now() - write.atMs)
@@ -252,6 +255,8 @@ export class DataWatch {
       if (Math.abs(creationMs(entry)) <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd))
         return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false
+    // A tombstone in the place of a discarded entry is no write of the history.
+    if (entry.tombstone && this.#purged.has(`${key} ${formatVersion(entry)}`)) return true
     return this.#history.keys.get(key)?.writes.some(({ content }) => content === null) === true
   }
 

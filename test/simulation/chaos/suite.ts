@@ -53,6 +53,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [960565, 'a candidate discarded what it had fetched from a temporary replica that had evicted another key'],
   [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
   [982638, 'a paused member never heard of its successors, and their volumes discarded the writes that it lacked'],
+  [987418, 'the check asked for copies of a purged tombstone that had taken the place of a discarded entry'],
 ])
 
 /** One test for each seed. */
