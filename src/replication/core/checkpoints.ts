@@ -119,9 +119,13 @@ export class Checkpoints {
     }
   }
 
-  /** Other members may serve the slots of this one, and keep writes on their disks. O(slots). */
+  /**
+   * Holds the checkpoints of all copies that were in sync, because other members may have later
+   * writes on their disks. O(slots).
+   */
   holdAll(): void {
-    for (let slot = 0; slot < SLOT_COUNT && this.#options.store.log !== null; slot++)
+    if (this.#options.store.log === null) return
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
       if (this.#table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
   }
 
