@@ -105,7 +105,7 @@ export class Checkpoints {
     return this.#table.restored.has(slot) && (this.#held.get(slot) ?? Number.POSITIVE_INFINITY) < this.#newestRestoredMs
   }
 
-  /** This member is about to take over the slots. */
+  /** This member is about to take over slots of which it may lack writes. */
   beforeTakeover(slots: Iterable<number>): void {
     const { members, store } = this.#options
     const table = this.#table
@@ -113,7 +113,7 @@ export class Checkpoints {
     const hasAskedAll = store.log === null ? members.unknown().length === 0 : !members.isAnyAbsent()
     for (const slot of slots) {
       const isNew = hasAskedAll && table.term(slot) === null && !table.restored.has(slot)
-      if (isNew || table.wasInSync(slot)) continue
+      if (isNew) continue
       this.#held.set(slot, this.restoredMs(slot))
       this.keepHolding()
     }

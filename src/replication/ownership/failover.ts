@@ -417,6 +417,18 @@ export class Failover {
     })
   }
 
+  /**
+   * A copy stays in sync through a transfer, also if the new owner chooses other replicas. Their
+   * writes have been fetched, unless one of them is unreachable.
+   */
+  #mayLackWrites(slot: number): boolean {
+    const { members, table } = this.#context
+    if (!table.wasInSync(slot)) return true
+    const owner = table.knownTerm(slot)
+    if (this.#parts.streams.of(slot) !== null || this.#isOurs(owner)) return false
+    return members.unreachable().some((name) => name !== owner.name)
+  }
+
   #hasAskedAll({ responses, waiting }: Round): boolean {
     const { self, view } = this.#context
     return [...view().present()].every(({ name }) => name === self().name || responses.has(name) || waiting.has(name))
@@ -451,7 +463,7 @@ export class Failover {
     }
     if (taken.size === 0) return
     this.#parts.lostSlots.lost(lostOfThese, hybrid.stampMs())
-    this.#context.checkpoints.beforeTakeover(taken)
+    this.#context.checkpoints.beforeTakeover([...taken].filter((slot) => this.#mayLackWrites(slot)))
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {
       // A slot that was migrating still has replicas under its old term. They have to follow the
