@@ -290,23 +290,28 @@ export class Exemptions {
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    return this.#isEvictionLost(lack) ? 'two failures' : null
+    return this.#lostEviction(lack)
   }
 
   /**
-   * Whether the change was evicted, and two ends have taken all records of that. A member keeps its
-   * record in memory, or on its volume.
+   * The change was evicted, and all records of that have ended with their processes. A member keeps
+   * its record in memory, or on its volume.
    */
-  #isEvictionLost({ history, change, seen }: Lack): boolean {
+  #lostEviction({ history, change, seen }: Lack): Exemption | null {
     const { evictions, hasLostVolume } = this.#timeline
-    if (this.#plan.disks && !hasLostVolume) return false
+    if (this.#plan.disks && !hasLostVolume) return null
     const ends = this.#timeline.ends.filter(({ atMs }) => atMs <= seen.toMs)
     const [first] = (evictions.get(history.key) ?? []).filter(({ atMs }) => atMs >= Math.floor(change.atMs))
     const ownEnd = ends.find(({ instance }) => instance === first?.instance)
-    if (ownEnd === undefined) return false
+    if (ownEnd === undefined) return null
+    const wasAlone =
+      change.write?.instance === ownEnd.instance &&
+      !isConfirmed(change) &&
+      this.#timeline.divisionAt(history.slot, change.atMs) !== undefined
+    if (wasAlone && this.#faultsBefore(ownEnd, change.atMs) === 'more') return 'only copy'
     const isPair = (end: End): boolean =>
       end.unrecoveredMs >= change.request.fromMs && (end === ownEnd || end.unrecoveredMs === ownEnd.atMs)
-    return ends.some(isPair)
+    return ends.some(isPair) ? 'two failures' : null
   }
 
   /** The key is missing, because the change, or a write that has beaten it, was discarded. */

@@ -54,6 +54,8 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
   [982638, 'a paused member never heard of its successors, and their volumes discarded the writes that it lacked'],
   [987418, 'the check asked for copies of a purged tombstone that had taken the place of a discarded entry'],
+  [988536, 'a copy that the new owner had never streamed took over, and its change beat the writes that it lacked'],
+  [990005, 'the check asked for an unconfirmed write that an isolated member had evicted before its crash'],
 ])
 
 /** One test for each seed. */
