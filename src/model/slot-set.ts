@@ -52,6 +52,23 @@ export class SlotSet {
     this.#size--
   }
 
+  /** Adds the slots `[from, to)`. */
+  addRange(from: number, to: number): void {
+    this.setRange(from, to, true)
+  }
+
+  /** Adds or deletes the slots `[from, to)`. */
+  setRange(from: number, to: number, isMember: boolean): void {
+    for (let slot = from; slot < to; slot = (slot | 31) + 1) {
+      const word = this.#words[slot >> 5] as number
+      const mask = (to - slot >= 32 ? -1 : ~(-1 << (to - slot))) << (slot & 31)
+      const changed = mask & (isMember ? ~word : word)
+      if (changed === 0) continue
+      this.#writable()[slot >> 5] = word ^ changed
+      this.#size += isMember ? bitsOf(changed) : -bitsOf(changed)
+    }
+  }
+
   /** A new set with the lowest `count` slots. */
   first(count: number): SlotSet {
     return SlotSet.of(this[Symbol.iterator]().take(count))
@@ -59,9 +76,18 @@ export class SlotSet {
 
   /** The lowest slot from `from` on, or `SLOT_COUNT` if there is none. */
   next(from: number): number {
-    let slot = this.#size === 0 ? SLOT_COUNT : from
-    while (slot < SLOT_COUNT && !this.has(slot)) slot = this.#words[slot >> 5] === 0 ? (slot | 31) + 1 : slot + 1
-    return slot
+    if (this.#size === 0 || from >= SLOT_COUNT) return SLOT_COUNT
+    return this.has(from) ? from : this.sameUntil(from, SLOT_COUNT)
+  }
+
+  /** The first slot for which `has` differs from `has(from)`, or `to`. */
+  sameUntil(from: number, to: number): number {
+    const inversion = this.has(from) ? -1 : 0
+    for (let slot = from; slot < to; slot = (slot | 31) + 1) {
+      const others = ((this.#words[slot >> 5] as number) ^ inversion) & (-1 << (slot & 31))
+      if (others !== 0) return Math.min(to, (slot | 31) - Math.clz32(others & -others))
+    }
+    return to
   }
 
   copy(): SlotSet {

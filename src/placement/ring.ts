@@ -8,6 +8,8 @@
  * Equal names and zones give an equal ring on every member. With zones, the order is spread over
  * them (zone-order.ts).
  */
+
+import { sameNumberUntil } from '../model/slot-runs.ts'
 import { contiguousRanges, type Hashes, hashesOf, type Ranges } from './contiguous-slots.ts'
 import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 
@@ -58,6 +60,11 @@ export class Ring {
    */
   pattern(slot: number): number {
     return this.names.length === 0 ? 0 : (this.#orders.ranges.pointOf[slot] as number)
+  }
+
+  /** The end of a run of slots with the same order. */
+  runEnd(from: number, to: number): number {
+    return this.names.length === 0 ? to : sameNumberUntil(this.#orders.ranges.pointOf, from, to)
   }
 
   /**

@@ -23,6 +23,7 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { EventCode } from '../model/key-event.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOf } from '../model/slot.ts'
+import { filterRuns } from '../model/slot-runs.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { compareStamps, compareVersions, type Stamp } from '../model/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
@@ -528,16 +529,15 @@ export class LocalReplicas implements ReceiverEvents {
       this.#requested.delete(name)
       receiver.refuse(slot)
     }
-    let changed = false
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!table.isInSync(slot) || table.holds(slot)) continue
-      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS) continue
+    const isSilent = (slot: number): boolean => {
+      if (table.holds(slot) || nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS) return false
       const term = table.knownTerm(slot)
-      if (members.isGone(term.name, term.generation)) continue
-      table.markSilent(slot)
-      changed = true
+      return !members.isGone(term.name, term.generation)
     }
-    if (changed) this.statusChanged()
+    const copies = table.inSyncSet().removeAll(table.primarySet())
+    const silent = filterRuns(copies, (from, to) => this.#streams.runEnd(from, to), isSilent)
+    for (const slot of silent) table.markSilent(slot)
+    if (silent.size > 0) this.statusChanged()
   }
 
   /**

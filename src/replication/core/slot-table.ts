@@ -10,6 +10,7 @@
 
 import assert from 'node:assert/strict'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
@@ -129,6 +130,19 @@ export class SlotTable {
 
   term(slot: number): Term | null {
     return this.#terms[slot] ?? null
+  }
+
+  /** For runs with the same term. */
+  readonly termRunEnd: RunEnd = (from, to) => sameUntil(this.#terms, from, to)
+
+  /** For runs with the same role. */
+  roleRunEnd(from: number, to: number): number {
+    return sameNumberUntil(this.#roles, from, to)
+  }
+
+  /** Within a run with the same term: for runs with the same `hasCopy` and `needsMerge`. */
+  copyRunEnd(from: number, to: number): number {
+    return sameUntil(this.#mergedInto, from, sameNumberUntil(this.#hasCopy, from, this.restored.sameUntil(from, to)))
   }
 
   /** The term of a slot that must have one, such as a slot that is in sync or has a primary. */
@@ -347,7 +361,7 @@ export class SlotTable {
   /** Groups slots by their terms, which must be known. */
   byTerm(slots: SlotSet): Map<Term, SlotSet> {
     const groups = new Map<Term, SlotSet>()
-    for (const slot of slots) addToGroup(groups, this.knownTerm(slot), slot)
+    forEachRun(slots, this.termRunEnd, (from, to) => addToGroup(groups, this.knownTerm(from), from, to))
     return groups
   }
 
@@ -431,11 +445,12 @@ export class SlotTable {
   }
 }
 
-export function addToGroup<K>(groups: Map<K, SlotSet>, key: K, slot: number): void {
+/** Adds one slot, or the slots `[from, to)`. */
+export function addToGroup<K>(groups: Map<K, SlotSet>, key: K, from: number, to: number = from + 1): void {
   let set = groups.get(key)
   if (set === undefined) {
     set = new SlotSet()
     groups.set(key, set)
   }
-  set.add(slot)
+  set.addRange(from, to)
 }

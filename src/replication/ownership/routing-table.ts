@@ -8,6 +8,7 @@
 import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rule.ts'
+import { filterRuns } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
@@ -163,8 +164,7 @@ export class RoutingTableBroadcast {
   /** The slots whose term is new. A new owner's confirmation of a transfer counts as new. */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context
-    const news = slots.copy()
-    for (const slot of slots) if (table.term(slot) === term) news.delete(slot)
+    const news = filterRuns(slots, table.termRunEnd, (slot) => table.term(slot) !== term)
     return news.addAll(table.activeSlots.copy().retainAll(slots))
   }
 

@@ -22,6 +22,7 @@
 import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
+import { filterRuns, forEachRun, type RunEnd } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
@@ -105,10 +106,10 @@ export class OwnershipTransfer {
   /** Slots that should and can move to another member, by member. */
   #returns(nowMs: number): Map<string, SlotSet> {
     const returns = new Map<string, SlotSet>()
-    for (const slot of this.#context.table.primarySet()) {
-      const target = this.#returning(slot, nowMs)
-      if (target !== undefined) addToGroup(returns, target, slot)
-    }
+    forEachRun(this.#context.table.primarySet(), this.#replicas.runEnd, (from, to) => {
+      const target = this.#returning(from, nowMs)
+      if (target !== undefined) addToGroup(returns, target, from, to)
+    })
     return returns
   }
 
@@ -312,7 +313,8 @@ export class OwnershipTransfer {
       const theirs = table.ownedBy(from.name, from.generation)
       accepted.addAll(table.inSyncSet().retainAll(slots).retainAll(theirs).removeAll(table.activeSlots))
       // The replicas stay in sync through a transfer, so they must have all entries of this copy.
-      for (const slot of accepted) if (table.needsMerge(slot)) accepted.delete(slot)
+      const endOf: RunEnd = (first, to) => table.copyRunEnd(first, table.termRunEnd(first, to))
+      accepted.removeAll(filterRuns(accepted, endOf, (slot) => table.needsMerge(slot)))
     }
     this.#expireOffers(clock.now())
     const number = this.#nextNumber++

@@ -19,6 +19,7 @@ import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
+import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
@@ -246,6 +247,13 @@ export class Replicas {
     return this.#bySlot[slot] as readonly ReplicationSender[]
   }
 
+  /** For runs with the same assignment and the same replicas in the same states. */
+  readonly runEnd: RunEnd = (from, to) => {
+    let end = sameUntil(this.#bySlot, from, this.#context.view().ring.runEnd(from, to))
+    for (const sender of this.of(from)) end = sender.runEnd(from, end)
+    return end
+  }
+
   /**
    * For how long all assigned replicas have been in sync, in ms. -1 while one is not, or is silent.
    */
@@ -322,13 +330,15 @@ export class Replicas {
   }
 
   #findInSync(nowMs: number): void {
-    for (const slot of this.#context.table.primarySet()) {
-      if (!this.#assignedInSync(slot)) this.#inSyncSinceMs[slot] = -1
-      else if (this.#inSyncSinceMs[slot] === -1) {
-        this.#inSyncSinceMs[slot] = nowMs
+    const sinceMs = this.#inSyncSinceMs
+    const endOf: RunEnd = (from, to) => sameNumberUntil(sinceMs, from, this.runEnd(from, to))
+    forEachRun(this.#context.table.primarySet(), endOf, (from, to) => {
+      if (!this.#assignedInSync(from)) sinceMs.fill(-1, from, to)
+      else if (sinceMs[from] === -1) {
+        sinceMs.fill(nowMs, from, to)
         this.#dirty = true
       }
-    }
+    })
   }
 
   /** Live members that this member cannot stream to. */
@@ -376,15 +386,13 @@ export class Replicas {
     const follow = new Map<ReplicationSender, SlotSet>()
     const unfollow = new Map<ReplicationSender, SlotSet>()
     const former = fresh?.from !== undefined && view().replicas > 0 ? this.sender(fresh.from) : undefined
-    for (const slot of slots.copy().retainAll(table.primarySet())) {
-      let { replicas } = this.#assignments.of(slot)
+    forEachRun(table.primarySet().retainAll(slots), this.runEnd, (from, to) => {
+      let { replicas } = this.#assignments.of(from)
       if (former !== undefined && !replicas.includes(former)) replicas = [...replicas, former]
-      for (let i = 0; i < replicas.length; i++) {
-        const sender = replicas[i] as ReplicationSender
-        if (sender.state(slot) === ReplicaState.NotReplicated) addToGroup(follow, sender, slot)
-      }
-      if (this.of(slot) !== replicas) this.#bySlot[slot] = this.#keep(slot, replicas, unfollow)
-    }
+      for (const sender of replicas)
+        if (sender.state(from) === ReplicaState.NotReplicated) addToGroup(follow, sender, from, to)
+      if (this.of(from) !== replicas) this.#bySlot.fill(this.#keep(from, to, replicas, unfollow), from, to)
+    })
     for (const [sender, left] of unfollow) {
       sender.setStates(left, ReplicaState.NotReplicated)
       sender.write((frames) => frames.unfollow(left))
@@ -401,42 +409,47 @@ export class Replicas {
   }
 
   /**
-   * Returns the replicas that receive the slot's writes from now on: the assigned ones, and
+   * Returns the replicas that receive the writes of a run from now on: the assigned ones, and
    * temporary or leaving ones that are still needed. The others are removed.
    */
   #keep(
-    slot: number,
+    from: number,
+    to: number,
     replicas: readonly ReplicationSender[],
     unfollow: Map<ReplicationSender, SlotSet>,
   ): readonly ReplicationSender[] {
     let kept = replicas
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) {
+    for (const sender of this.of(from)) {
       if (replicas.includes(sender)) continue
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
-      const follows = current && sender.state(slot) !== ReplicaState.NotReplicated && !this.#unreachable.has(name)
+      const follows = current && sender.state(from) !== ReplicaState.NotReplicated && !this.#unreachable.has(name)
       // The last replica has to confirm the writes that are in progress when it begins to leave.
       const isLast = sender.isLeaving && replicas.length === 0
-      if (follows && (isLast || !this.#assignedInSync(slot))) kept = [...kept, sender]
+      if (follows && (isLast || !this.#assignedInSync(from))) kept = [...kept, sender]
       // Also a replica that has followed another primary and may think that this one still streams
       // to it.
-      else if (current) addToGroup(unfollow, sender, slot)
+      else if (current) addToGroup(unfollow, sender, from, to)
     }
     return kept
   }
 
   #advance(sender: ReplicationSender, nowMs: number): void {
     const compared = new SlotSet()
-    for (const slot of this.#context.table.primarySet().retainAll(sender.incompleteSlots)) {
-      if (!sender.hasReadStateFrame(slot)) continue
-      const state = sender.state(slot)
+    forEachRun(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.runEnd, (from, to) => {
+      if (!sender.hasReadStateFrame(from)) return
+      const state = sender.state(from)
       if (state === ReplicaState.Streaming) {
-        if (nowMs >= sender.compareAtMs(slot) && this.#shouldHoldCopy(slot, sender, nowMs)) compared.add(slot)
-        // The replica has read the digest or the whole snapshot, and does not report that it is in
-        // sync.
-      } else if (state === ReplicaState.Comparing) this.#sendSnapshot(sender, slot)
-      else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
-    }
+        if (nowMs >= sender.compareAtMs(from) && this.#shouldHoldCopy(from, sender, nowMs)) compared.addRange(from, to)
+        return
+      }
+      // The replica has read the digest or the whole snapshot, and does not report that it is in
+      // sync.
+      for (let slot = from; slot < to; slot++) {
+        if (state === ReplicaState.Comparing) this.#sendSnapshot(sender, slot)
+        else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
+      }
+    })
     sender.setStates(compared, ReplicaState.Comparing)
     sender.noteStateFrame(compared)
     this.#compare(sender, compared)

@@ -21,6 +21,7 @@ import type { AtomicUnit } from '../../model/atomic-unit.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { filterRuns, forEachRun, type RunEnd, sameNumberUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import {
@@ -267,24 +268,33 @@ export class ReplicationSender {
     return this.#states[slot] as ReplicaState
   }
 
+  readonly #stateRunEnd: RunEnd = (from, to) => sameNumberUntil(this.#states, from, to)
+
+  /** For runs with the same `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. */
+  readonly runEnd: RunEnd = (from, to) => {
+    const end = this.#stateRunEnd(from, this.sinceMs.runEnd(from, to))
+    return this.#stateFrameSequence.runEnd(from, this.#failedSnapshots.runEnd(from, end))
+  }
+
   /** The change must be one of `NEXT_STATES`. */
   setState(slot: number, state: ReplicaState): void {
-    const before = this.state(slot)
+    this.#setRun(slot, slot + 1, state)
+  }
+
+  #setRun(from: number, to: number, state: ReplicaState): void {
+    const before = this.state(from)
     if (state !== ReplicaState.NotReplicated && !NEXT_STATES[before].includes(state)) {
       const names = Object.keys(ReplicaState)
-      assert.fail(`slot ${slot} at ${this.peer.name}: ${names[state]} after ${names[before]}`)
+      assert.fail(`slot ${from} at ${this.peer.name}: ${names[state]} after ${names[before]}`)
     }
-    if (state === ReplicaState.NotReplicated || state === ReplicaState.InSync) this.incompleteSlots.delete(slot)
-    else this.incompleteSlots.add(slot)
-    if (state === ReplicaState.InSync) {
-      this.inSyncSlots.add(slot)
-      this.#failedSnapshots.set(slot, 0)
-    } else this.inSyncSlots.delete(slot)
-    if (state <= ReplicaState.Streaming) this.#sentWhole.clear()
+    this.incompleteSlots.setRange(from, to, state !== ReplicaState.NotReplicated && state !== ReplicaState.InSync)
+    this.inSyncSlots.setRange(from, to, state === ReplicaState.InSync)
+    if (state === ReplicaState.InSync) this.#failedSnapshots.fill(0, from, to)
+    if (state <= ReplicaState.Streaming && this.#sentWhole.size > 0) this.#sentWhole.clear()
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
-      this.#followedMs.set(slot, this.#clock.now())
-    this.#states[slot] = state
-    this.sinceMs.set(slot, this.#clock.turn())
+      this.#followedMs.fill(this.#clock.now(), from, to)
+    this.#states.fill(state, from, to)
+    this.sinceMs.fill(this.#clock.turn(), from, to)
   }
 
   /**
@@ -307,14 +317,14 @@ export class ReplicationSender {
 
   /** `setState` for many slots. */
   setStates(slots: SlotSet, state: ReplicaState): void {
-    for (const slot of slots) this.setState(slot, state)
+    forEachRun(slots, this.#stateRunEnd, (from, to) => this.#setRun(from, to, state))
   }
 
   /** The replica has read a whole snapshot and is not in sync: it has too little memory. */
   snapshotFailed(slot: number): void {
     const failed = this.#failedSnapshots.get(slot)
     this.setState(slot, ReplicaState.Streaming)
-    if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.set(slot, failed + 1)
+    if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.fill(failed + 1, slot, slot + 1)
   }
 
   /** When a slot in state `ReplicaState.Streaming` is to be compared, in ms of the clock. */
@@ -337,7 +347,7 @@ export class ReplicationSender {
 
   /** The next frame is about the state of these slots. */
   noteStateFrame(slots: SlotSet): void {
-    for (const slot of slots) this.#stateFrameSequence.set(slot, this.#nextSequence)
+    forEachRun(slots, this.#stateRunEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
   }
 
   /** Whether the replica has acknowledged the last frame about the slot's state. */
@@ -519,7 +529,7 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
-    for (const slot of ack.refused ?? []) this.#followedMs.set(slot, this.lastAckMs)
+    for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
     this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
     this.#pump()
     if (ack.observes !== this.isObserver) {
@@ -587,10 +597,9 @@ export class ReplicationSender {
     this.#events.followsOtherPrimary(this)
   }
 
-  /** Removes slots whose state frame the replica had not read when it sent this report. */
+  /** The slots whose state frame the replica had read when it sent this report. */
   #reported(slots: SlotSet, sequence: number): SlotSet {
-    for (const slot of slots) if (this.#stateFrameSequence.get(slot) > sequence) slots.delete(slot)
-    return slots
+    return filterRuns(slots, this.runEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
   }
 
   #pump(): void {

@@ -12,13 +12,28 @@ export class SlotNumbers {
     return this.#pages.get(slot >> PAGE_BITS)?.[slot % PAGE_SLOTS] ?? 0
   }
 
-  set(slot: number, value: number): void {
-    let page = this.#pages.get(slot >> PAGE_BITS)
-    if (page === undefined) {
-      if (value === 0) return
-      page = new Array<number>(PAGE_SLOTS).fill(0)
-      this.#pages.set(slot >> PAGE_BITS, page)
+  /** Sets the number of the slots `[from, to)`. */
+  fill(value: number, from: number, to: number): void {
+    for (let start = from - (from % PAGE_SLOTS); start < to; start += PAGE_SLOTS) {
+      let page = this.#pages.get(start >> PAGE_BITS)
+      if (page === undefined) {
+        if (value === 0) continue
+        page = new Array<number>(PAGE_SLOTS).fill(0)
+        this.#pages.set(start >> PAGE_BITS, page)
+      }
+      const end = Math.min(PAGE_SLOTS, to - start)
+      for (let i = Math.max(0, from - start); i < end; i++) page[i] = value
     }
-    page[slot % PAGE_SLOTS] = value
+  }
+
+  /** For runs with the same number. A run ends with its page. */
+  runEnd(from: number, to: number): number {
+    const start = from - (from % PAGE_SLOTS)
+    const end = Math.min(to, start + PAGE_SLOTS)
+    const page = this.#pages.get(from >> PAGE_BITS)
+    if (page === undefined) return end
+    let slot = from + 1
+    while (slot < end && page[slot - start] === page[from - start]) slot++
+    return slot
   }
 }

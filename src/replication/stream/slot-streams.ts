@@ -4,6 +4,7 @@
  * A stream covers a slot from the primary's follow frame until a gap or the end of the replication.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
@@ -80,6 +81,13 @@ export class SlotStreams {
     const stream = this.last(slot)
     const term = this.#context.table.term(slot)
     return stream !== null && stream.peer.name === term?.name && sameTerm(this.lastTerm(slot), term) ? stream : null
+  }
+
+  /** For runs with the same term, role, stream and time of transfer. */
+  runEnd(from: number, to: number): number {
+    const { table } = this.#context
+    const end = table.roleRunEnd(from, table.termRunEnd(from, to))
+    return sameNumberUntil(this.#transferredMs, from, sameUntil(this.#terms, from, sameUntil(this.#streams, from, end)))
   }
 
   /** The copy has every entry below this stamp that its last stream has covered. */

@@ -17,6 +17,7 @@
  */
 
 import { CallKind } from '../../model/call-kind.ts'
+import { forEachRun, type RunEnd } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { ZERO_STAMP } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
@@ -73,22 +74,25 @@ export class CopyMerge {
 
   /** O(slots). */
   review(): void {
-    const { members, self, table } = this.#context
+    const { members, self, table, view } = this.#context
     const { streams, watermarks } = this.#parts
+    const endOf: RunEnd = (from, to) => table.copyRunEnd(from, streams.runEnd(from, view().ring.runEnd(from, to)))
     const due = new SlotSet()
     this.#hasUnassigned = false
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
-      const merged = new SlotSet()
+      const slots = owner.slots.copy().removeAll(table.activeSlots)
+      const merged = streams.withRemovedEntries.copy().retainAll(slots)
       const unassigned = new SlotSet()
-      for (const slot of owner.slots.copy().removeAll(table.activeSlots)) {
-        if (this.#isUnassigned(slot)) unassigned.add(slot)
-        if (streams.withRemovedEntries.has(slot)) merged.add(slot)
-        if (!table.needsMerge(slot)) continue
-        due.add(slot)
-        if (!this.#due.has(slot)) watermarks.onDeposed(slot, owner)
-        else if (!this.#isAwaitingSnapshot(slot)) merged.add(slot)
-      }
+      forEachRun(slots, endOf, (from, to) => {
+        if (this.#isUnassigned(from)) unassigned.addRange(from, to)
+        if (!table.needsMerge(from)) return
+        due.addRange(from, to)
+        for (let slot = from; slot < to; slot++) {
+          if (!this.#due.has(slot)) watermarks.onDeposed(slot, owner)
+          else if (!this.#isAwaitingSnapshot(slot)) merged.add(slot)
+        }
+      })
       this.merge(merged, owner)
       this.#offer(unassigned, owner.name)
       this.#hasUnassigned ||= unassigned.size > 0

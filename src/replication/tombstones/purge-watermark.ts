@@ -23,6 +23,8 @@
  */
 import type { Entry } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { forEachRun, type RunEnd, sameNumberUntil } from '../../model/slot-runs.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
@@ -44,27 +46,27 @@ export class PurgeWatermarks {
   staleEntriesDiscardedTotal = 0
   readonly #context: Context
   readonly #replicas: Pick<Replicas, 'all' | 'inSyncForMs'>
-  readonly #streams: Pick<SlotStreams, 'of' | 'currentFromMs'>
+  readonly #streams: Pick<SlotStreams, 'of' | 'runEnd' | 'currentFromMs'>
   readonly #routingTables: RoutingTables
   /** By slot: this copy has seen every tombstone with fewer ms. 0 if it was never in sync. */
   readonly #syncedMs = new Float64Array(SLOT_COUNT)
   /**
-   * By slot: 1 if this member took over with an incomplete copy, until all replicas have its
+   * Slots that this member took over with an incomplete copy, until all replicas have its
    * entries. Until then it counts as in sync only as far as that copy was.
    */
-  readonly #unproven = new Uint8Array(SLOT_COUNT)
+  readonly #unproven = new SlotSet()
   /**
    * By slot: the last contact with an owner that this copy has not been merged into yet, in ms
-   * since 1970. Otherwise infinite.
+   * since 1970.
    */
-  readonly #dividedMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
+  readonly #dividedMs = new Map<number, number>()
   /** By member: its last acknowledgement in ms of the clock, and in stamp time. */
   readonly #contacts = new Map<string, { readonly ackMs: number; readonly ms: number }>()
 
   constructor(
     context: Context,
     replicas: Pick<Replicas, 'all' | 'inSyncForMs'>,
-    streams: Pick<SlotStreams, 'of' | 'currentFromMs'>,
+    streams: Pick<SlotStreams, 'of' | 'runEnd' | 'currentFromMs'>,
     routingTables: RoutingTables,
   ) {
     this.#context = context
@@ -104,7 +106,7 @@ export class PurgeWatermarks {
     if (!this.hasMissedWatermark(slot)) return
     const { discards, hybrid, store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
-    const dividedMs = this.#dividedMs[slot] as number
+    const dividedMs = this.#dividedMs.get(slot) ?? Number.POSITIVE_INFINITY
     const wasDivided = watermark.ms >= dividedMs
     const currentMs = this.#streams.currentFromMs(slot, watermark.ms)
     const needsMerge = table.needsMerge(slot)
@@ -139,7 +141,8 @@ export class PurgeWatermarks {
 
   /** This member is about to take over the slot, after `discardBelowWatermark`. */
   beforeTakeover(slot: number): void {
-    this.#unproven[slot] = this.#context.table.isInSync(slot) ? 0 : 1
+    if (this.#context.table.isInSync(slot)) this.#unproven.delete(slot)
+    else this.#unproven.add(slot)
   }
 
   /**
@@ -149,7 +152,7 @@ export class PurgeWatermarks {
   onDeposed(slot: number, by: PeerIdentity): void {
     const contactMs = this.contactMs(by)
     this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), contactMs)
-    this.#dividedMs[slot] = Math.min(this.#dividedMs[slot] as number, contactMs)
+    this.#dividedMs.set(slot, Math.min(this.#dividedMs.get(slot) ?? contactMs, contactMs))
   }
 
   /** This member and the other one have seen each other's writes with fewer ms. */
@@ -171,15 +174,17 @@ export class PurgeWatermarks {
     this.#forgetRules(isMerging)
     for (const sender of this.#replicas.all()) this.#contact(sender)
     const inSync = table.inSyncSet()
+    for (const slot of this.#dividedMs.keys())
+      if (inSync.has(slot) && !table.needsMerge(slot)) this.#dividedMs.delete(slot)
+    for (const slot of this.#unproven)
+      if (inSync.has(slot) && (table.role(slot) === Role.None || this.mayPurge(slot))) this.#unproven.delete(slot)
     const ownMs = hybrid.stampMs()
-    for (let slot = inSync.next(0); slot < SLOT_COUNT; slot = inSync.next(slot + 1)) {
-      if (Number.isFinite(this.#dividedMs[slot]) && !table.needsMerge(slot))
-        this.#dividedMs[slot] = Number.POSITIVE_INFINITY
-      if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
-        this.#unproven[slot] = 0
-      const inSyncMs = this.#inSyncMs(slot, ownMs)
-      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, inSyncMs - VERSION_LAG_MS)
-    }
+    const endOf: RunEnd = (from, to) =>
+      sameNumberUntil(this.#syncedMs, from, this.#unproven.sameUntil(from, this.#streams.runEnd(from, to)))
+    forEachRun(inSync, endOf, (from, to) => {
+      const syncedMs = Math.max(this.#syncedMs[from] as number, this.#inSyncMs(from, ownMs) - VERSION_LAG_MS)
+      this.#syncedMs.fill(syncedMs, from, to)
+    })
   }
 
   /**
@@ -211,7 +216,7 @@ export class PurgeWatermarks {
   #inSyncMs(slot: number, ownMs = this.#context.hybrid.stampMs()): number {
     const { table } = this.#context
     const holds = table.holds(slot)
-    if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
+    if (!table.isInSync(slot) || (holds && this.#unproven.has(slot))) return this.#syncedMs[slot] as number
     return holds ? ownMs : (this.#streams.of(slot)?.position.ms ?? (this.#syncedMs[slot] as number))
   }
 }
