@@ -230,9 +230,18 @@ export class Exemptions {
 
   /** Whether the end of a replica had left the change on one side of the division of the rival. */
   #wasLeftAlone({ slot }: KeyHistory, change: Change, rival: Change): boolean {
-    const dividedMs = this.#timeline.divisionAt(slot, rival.atMs)?.fromMs ?? 0
-    const hasEnd = this.#timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= dividedMs)
-    return hasEnd && this.#timeline.lackedCopies({ fromMs: dividedMs, toMs: dividedMs })
+    const timeline = this.#timeline
+    const dividedMs = timeline.divisionAt(slot, rival.atMs)?.fromMs
+    if (dividedMs === undefined) return false
+    // A division counts from the earliest recent fault, which may have separated nobody.
+    const lasting = timeline
+      .disturbances({ fromMs: rival.atMs, toMs: rival.atMs })
+      .find(({ toMs }) => toMs >= rival.atMs)
+    return [dividedMs, lasting?.fromMs ?? dividedMs].some(
+      (cutMs) =>
+        timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= cutMs) &&
+        timeline.lackedCopies({ fromMs: cutMs, toMs: cutMs }),
+    )
   }
 
   /** Whether copies had been missing or cut off before the value was created. */
