@@ -406,7 +406,7 @@ export class Failover {
     const take = (ready: SlotSet): void => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
       // The majority may have been lost during the fetch, or a member with a copy may be back.
-      if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(ready, lost, hasQuorum, take)
+      if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(round, ready, lost, hasQuorum, take)
       else this.cancelAll()
     }
     this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
@@ -418,15 +418,15 @@ export class Failover {
   }
 
   /**
-   * A copy stays in sync through a transfer, also if the new owner chooses other replicas. Their
-   * writes have been fetched, unless one of them is unreachable.
+   * A copy stays in sync through a transfer, also if the new owner chooses other replicas, and a
+   * silent one gets a substitute. Their writes have been fetched, unless a member did not respond.
    */
-  #mayLackWrites(slot: number): boolean {
+  #mayLackWrites({ silent }: Round, slot: number): boolean {
     const { members, table } = this.#context
     if (!table.wasInSync(slot)) return true
     const owner = table.knownTerm(slot)
-    if (this.#parts.streams.of(slot) !== null || this.#isOurs(owner)) return false
-    return members.unreachable().some((name) => name !== owner.name)
+    if ((table.isInSync(slot) && this.#parts.streams.of(slot) !== null) || this.#isOurs(owner)) return false
+    return silent || members.unreachable().some((name) => name !== owner.name)
   }
 
   #hasAskedAll({ responses, waiting }: Round): boolean {
@@ -435,7 +435,7 @@ export class Failover {
   }
 
   /** Calls `again` later with the slots beyond one turn, and with those that discard entries. */
-  #take(ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
+  #take(round: Round, ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
     const { clock, discards, table, hybrid, members, self, logger } = this.#context
     const slots = ready.first(MAX_TAKEN_SLOTS)
     if (slots.size < ready.size) clock.after(0, () => again(ready.copy().removeAll(slots)))
@@ -463,7 +463,7 @@ export class Failover {
     }
     if (taken.size === 0) return
     this.#parts.lostSlots.lost(lostOfThese, hybrid.stampMs())
-    this.#context.checkpoints.beforeTakeover([...taken].filter((slot) => this.#mayLackWrites(slot)))
+    this.#context.checkpoints.beforeTakeover([...taken].filter((slot) => this.#mayLackWrites(round, slot)))
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {
       // A slot that was migrating still has replicas under its old term. They have to follow the
