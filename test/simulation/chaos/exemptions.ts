@@ -233,15 +233,13 @@ export class Exemptions {
     const timeline = this.#timeline
     const dividedMs = timeline.divisionAt(slot, rival.atMs)?.fromMs
     if (dividedMs === undefined) return false
-    // A division counts from the earliest recent fault, which may have separated nobody.
-    const lasting = timeline
-      .disturbances({ fromMs: rival.atMs, toMs: rival.atMs })
-      .find(({ toMs }) => toMs >= rival.atMs)
-    return [dividedMs, lasting?.fromMs ?? dividedMs].some(
-      (cutMs) =>
-        timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= cutMs) &&
-        timeline.lackedCopies({ fromMs: cutMs, toMs: cutMs }),
-    )
+    // A division counts from the earliest recent fault, but a reset separates nobody.
+    const cut = timeline
+      .disturbances({ fromMs: dividedMs, toMs: rival.atMs })
+      .find(({ kind, toMs }) => kind !== 'reset' && toMs >= dividedMs)
+    const cutMs = Math.max(dividedMs, cut?.fromMs ?? 0)
+    const hasEnd = timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= cutMs)
+    return hasEnd && timeline.lackedCopies({ fromMs: cutMs, toMs: cutMs })
   }
 
   /** Whether copies had been missing or cut off before the value was created. */
@@ -313,10 +311,12 @@ export class Exemptions {
     const [first] = (evictions.get(history.key) ?? []).filter(({ atMs }) => atMs >= Math.floor(change.atMs))
     const ownEnd = ends.find(({ instance }) => instance === first?.instance)
     if (ownEnd === undefined) return null
+    const mergedMs = this.#timeline.divisionAt(history.slot, change.atMs)?.toMs ?? 0
     const wasAlone =
+      first?.wasIsolated &&
       change.write?.instance === ownEnd.instance &&
       !isConfirmed(change) &&
-      this.#timeline.divisionAt(history.slot, change.atMs) !== undefined
+      ownEnd.atMs <= mergedMs
     if (wasAlone && this.#faultsBefore(ownEnd, change.atMs) === 'more') return 'only copy'
     const isPair = (end: End): boolean =>
       end.unrecoveredMs >= change.request.fromMs && (end === ownEnd || end.unrecoveredMs === ownEnd.atMs)

@@ -30,6 +30,13 @@ export interface End {
   readonly soleCopies: ReadonlySet<number>
 }
 
+interface Eviction {
+  readonly instance: Instance
+  readonly atMs: number
+  /** The member reached no other one. */
+  readonly wasIsolated: boolean
+}
+
 /** A primary has purged a tombstone, or evicted an entry, with the time `stampMs`. */
 interface Purge {
   readonly instance: Instance
@@ -70,7 +77,7 @@ export class Timeline {
   /** A member has started with an empty or an earlier volume. */
   hasLostVolume = false
   /** By key: which members evicted it, and when. */
-  readonly evictions = new Map<string, { readonly instance: Instance; readonly atMs: number }[]>()
+  readonly evictions = new Map<string, Eviction[]>()
   /** By slot. */
   readonly purges: Purge[][] = Array.from({ length: SLOT_COUNT }, () => [])
   /** By slot: from the fault that divided it until the merge. */
@@ -109,7 +116,10 @@ export class Timeline {
       const atMs = this.#cluster.clock.now()
       const key = entry.keyBytes().toString()
       if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
-      if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), { instance, atMs }])
+      if (evicted && !entry.tombstone) {
+        const wasIsolated = this.#faults.sideOf(instance).length === 1
+        this.evictions.set(key, [...(this.evictions.get(key) ?? []), { instance, atMs, wasIsolated }])
+      }
       dropped(entry, slot, evicted)
     }
   }
