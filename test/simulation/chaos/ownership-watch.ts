@@ -83,7 +83,7 @@ export class OwnershipWatch {
       for (const other of this.#cluster.instances.values())
         if (this.#knowsAlive(watched.instance, other.node.internals.membership.self())) watched.met.add(other)
       this.#findUnowned(watched)
-      if (seesHalf(watched.instance)) watched.sawHalfMs = nowMs
+      if (seesHalf(watched)) watched.sawHalfMs = nowMs
       if (routeVersion === watched.routeVersion) continue
       watched.routeVersion = routeVersion
       for (let slot = 0; slot < SLOT_COUNT; slot++) this.#lookAt(watched, slot)
@@ -246,9 +246,15 @@ export class OwnershipWatch {
  * Whether the member sees at least half of the members. An absent member counts until it has left,
  * and one that is scaled down does not count.
  */
-function seesHalf({ node }: Instance): boolean {
+function seesHalf({ instance: { node }, met }: Watched): boolean {
   const members = node.internals.membership.members().filter(({ meta }) => !meta.decommissioned)
-  const states = members.map(({ state }) => state)
+  // Kubernetes reports this also if the gossip of that member does not arrive.
+  const isScaledDown = ({ name, generation }: Identity): boolean =>
+    met.values().some((other) => {
+      const own = other.node.internals.membership.self()
+      return own.name === name && own.generation === generation && own.meta.decommissioned
+    })
+  const states = members.filter((member) => member.state === 'dead' || !isScaledDown(member)).map(({ state }) => state)
   const seen = states.filter((state) => state === 'alive' || state === 'suspect').length
   const self = node.internals.membership.self().meta.decommissioned ? 0 : 1
   return 2 * (seen + self) >= states.filter((state) => state !== 'left').length + self

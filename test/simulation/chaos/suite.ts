@@ -57,6 +57,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [988536, 'a copy that the new owner had never streamed took over, and its change beat the writes that it lacked'],
   [990005, 'the check asked for an unconfirmed write that an isolated member had evicted before its crash'],
   [1201710, 'the check dated a partition from an earlier reset, before the end of the only replica'],
+  [1210147, 'the check counted a member for a majority that Kubernetes had scaled down behind a partition'],
 ])
 
 /** One test for each seed. */
