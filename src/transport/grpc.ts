@@ -28,7 +28,7 @@ import * as grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
 import { assetPath } from '../lib/asset-path.ts'
 import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
-import type { Clock } from '../lib/clock.ts'
+import { type Clock, coalesced } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { MessagePool } from '../lib/message-pool.ts'
 import { discardUsedBuffers } from './grpc-buffers.ts'
@@ -56,6 +56,12 @@ const HEADER_BYTES = 6
  */
 const MIN_POOLED_BYTES = 2048
 
+/**
+ * Time between the ends of the connections to a member that has left. Each one takes grpc-js some
+ * ms of CPU time, and requests should not wait for all of them and for the new view at once.
+ */
+const HANG_UP_MS = 100
+
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.keepalive_time_ms': 1500,
   // A longer pause of a member breaks its streams, and writes in flight have an unknown outcome.
@@ -77,6 +83,9 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
 const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepalive_time_ms': 10_000 }
 
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
+
+/** Called once when a stream is over. `isBroken`: it was not closed here. */
+type Release = (isBroken: boolean) => void
 
 const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
 
@@ -115,11 +124,18 @@ export class GrpcStreams implements StreamTransport {
   readonly #tls: TlsServer
   /** Addresses where the last attempt with TLS failed. Unused if TLS is required. */
   readonly #plaintext = new Set<Address>()
+  /** Each ends the connection of a dialled stream that is closed. */
+  readonly #hangUps: (() => void)[] = []
+  readonly #hangUpLater: () => void
   #accept: AcceptStream | null = null
   #port = 0
 
   constructor(clock: Clock, security: StreamSecurity = new StreamSecurity(null, false)) {
     this.#security = security
+    this.#hangUpLater = coalesced(clock, HANG_UP_MS, () => {
+      this.#hangUps.shift()?.()
+      if (this.#hangUps.length > 0) this.#hangUpLater()
+    })
     this.#untrusted = new UntrustedConnections(clock, UNTRUSTED_LIMITS)
     const injector = this.#server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
     this.#tls = security.server(UNTRUSTED_LIMITS.timeoutMs, (socket) => {
@@ -173,17 +189,31 @@ export class GrpcStreams implements StreamTransport {
       new grpc.Metadata(),
     )
     if (hasKeys && !required) this.#chooseNext(call, to, isSecure)
-    return this.#track(
-      call,
-      handlers,
-      () => client.close(),
-      () => call.cancel(),
-    )
+    const hangUp = (): void => {
+      call.cancel()
+      client.close()
+    }
+    let isConnected = false
+    call.once('metadata', () => {
+      isConnected = true
+    })
+    const stream = this.#track(call, handlers, (isBroken) => {
+      // A closed stream must not send anything later.
+      const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
+      if (isBroken) client.close()
+      else if (!mayWait) hangUp()
+      else {
+        this.#hangUps.push(hangUp)
+        this.#hangUpLater()
+      }
+    })
+    return stream
   }
 
   /** Closes all streams and the listener. */
   close(): void {
     for (const stream of this.#open) stream.close()
+    for (const hangUp of this.#hangUps.splice(0)) hangUp()
     unsubscribe(STREAM_STARTS, this.#started)
     this.#listener.close()
     this.#server.forceShutdown()
@@ -244,18 +274,16 @@ export class GrpcStreams implements StreamTransport {
     const stream = this.#track(
       call,
       { message: (message) => handlers?.message(message), closed: (reason) => handlers?.closed(reason) },
-      () => {},
-      () => call.end(),
+      (isBroken) => isBroken || call.end(),
     )
     handlers = accept(stream, channel, () => this.#introduced(call.getPeer()))
   }
 
-  #track(call: Duplex, handlers: MessageStreamHandlers, release: () => void, end: () => void): MessageStream {
-    const forget = (): void => {
+  #track(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
+    const stream = openStream(call, handlers, (isBroken) => {
       this.#open.delete(stream)
-      release()
-    }
-    const stream = openStream(call, handlers, forget, end)
+      release(isBroken)
+    })
     this.#open.add(stream)
     return stream
   }
@@ -278,19 +306,14 @@ function whenSent(socket: Socket, then: (first: number) => void): void {
   })
 }
 
-function openStream(
-  call: Duplex,
-  handlers: MessageStreamHandlers,
-  release: () => void,
-  end: () => void,
-): MessageStream {
+function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
   let over = false
   let queuedBytes = 0
   const memory = new MessagePool()
   const finish = (reason: string): void => {
     if (over) return
     over = true
-    release()
+    release(true)
     handlers.closed(reason)
   }
   call.on('data', (message: Buffer) => {
@@ -322,8 +345,7 @@ function openStream(
     close: () => {
       if (over) return
       over = true
-      end()
-      release()
+      release(false)
     },
   }
 }
