@@ -19,7 +19,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2
 # Entries are stored outside the JavaScript heap (maxMemoryBytes). scripts/node-flags.ts explains the
 # flags, and the variables that let released memory go back to the system.
 ENV NODE_ENV=production \
-    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc" \
+    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1" \
     LD_PRELOAD=libjemalloc.so.2 \
     MALLOC_CONF=narenas:1,dirty_decay_ms:1000,background_thread:true \
     JACKDAW_HOST="*" \
@@ -34,8 +34,8 @@ RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
 # Node creates its files for their owner only.
 ENV NODE_COMPILE_CACHE=/app/compile-cache \
     NODE_COMPILE_CACHE_PORTABLE=1
-RUN node --heap-growing-percent=100 main.js --version && node jackdaw-cli.js --version \
-    && chmod -R a+rX compile-cache
+RUN node --heap-growing-percent=100 --no-parallel-scavenge main.js --version \
+    && node jackdaw-cli.js --version && chmod -R a+rX compile-cache
 # `docker restart` keeps the entries here, and a volume keeps them longer. Without a writable /data,
 # set JACKDAW_DATA_DIR to nothing.
 RUN mkdir /data && chown 65532:65532 /data
@@ -44,6 +44,6 @@ USER 65532:65532
 # members, 9090 metrics and health.
 EXPOSE 8080 6379 6380 31337 50051 7946/tcp 7946/udp 7947 9090
 # The server is process 1 and handles SIGTERM and SIGINT itself. The entry point of the base image
-# would start a shell first. NODE_OPTIONS does not allow the flag, and the compile cache above must
-# be filled with the same flags.
-ENTRYPOINT ["node", "--heap-growing-percent=100", "/app/main.js"]
+# would start a shell first. NODE_OPTIONS does not allow these flags, and the compile cache above
+# must be filled with the same flags.
+ENTRYPOINT ["node", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]
