@@ -342,12 +342,18 @@ export class Node {
     this.#refreshView()
   }
 
+  /** Ends the pacing of transfers. */
+  hurry(): void {
+    this.#replication.hurry()
+  }
+
   /**
-   * Transfers all slots. Calls `done` with true when all were transferred, or with false shortly
-   * before `timeoutMs`.
+   * Transfers the remaining slots at full speed. Calls `done` with true when all were transferred,
+   * or with false shortly before `timeoutMs`.
    */
   transfer(timeoutMs: number, done: (all: boolean) => void): void {
     this.leave(false)
+    this.hurry()
     const deadlineMs = this.#clock.now() + timeoutMs - GIVE_UP_MS
     const check = (): void => {
       if (this.#closed) return

@@ -197,10 +197,17 @@ export const ENTRY_CHECK_MS = 2
 /** Wait for a confirmation before the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
 /**
- * Number of slots that move to one member in a tick: 256, and 16 in simulations with few slots.
+ * Number of slots that move to one member at a time: 256, and 16 in simulations with few slots.
  * Their requests wait for the CPU time that all of them need. Lower: a transfer takes longer.
  */
 export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
+/** Slots in the first batch of a process. The next ones double. Higher: a longer first pause. */
+export const FIRST_BATCH_SLOTS = 16
+/**
+ * Pace of transfers: a third of all slots takes about 3 s, which a stopping member spends draining
+ * anyway. Lower: requests wait for the CPU. Higher: slots return to their members later.
+ */
+export const TRANSFER_SLOT_MS = 0.5
 /**
  * How long a copy must have been in sync before its slot moves back to the preferred owner. Lower:
  * slots move to members that may not stay.

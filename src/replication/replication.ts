@@ -532,6 +532,11 @@ export class Replication {
     this.#replicas.markDirty()
   }
 
+  /** The end of the process waits for the remaining transfers. */
+  hurry(): void {
+    this.#transfer.hurry()
+  }
+
   /** See `Fence.onLeft`. */
   onLeft(): void {
     this.#fence.onLeft()

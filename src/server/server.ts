@@ -65,6 +65,8 @@ export interface ServerPorts extends ProtocolPorts {
 const LAST_REQUESTS_MS = 10_000
 const LEAVE_MS = 500
 const CLOSING_MS = 1000
+/** The last part of `stopTimeoutMs`, in which transfers are not paced: enough for all slots. */
+const HURRY_MS = 10_000
 
 export class Server {
   readonly ports: ServerPorts
@@ -255,6 +257,7 @@ export class Server {
     this.#logger.info({ drainMs, stopTimeoutMs }, 'stopping: draining connections and transferring slots')
     this.#protocolServers.drain()
     this.#node.leave(false)
+    this.#clock.after(Math.max(0, stopTimeoutMs - HURRY_MS), () => this.#node.hurry())
     // Slots are checked after draining, because this member may take over slots of a crashed one
     // until then.
     await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))

@@ -46,6 +46,27 @@ test('a rolling update loses nothing and fails no request', () => {
   run.close()
 })
 
+test('a draining member paces its transfers over all targets, and hurries when its end waits for them', () => {
+  const { run, workload } = underLoad(3, 5, true)
+  const { node } = run.instance('jackdaw-0')
+  const slots = (): number[] => [...run.instances.values()].map((one) => one.node.stats().replication.primarySlots)
+  run.clock.advance(15_000)
+  const before = slots()
+  const moved = (): number[] => slots().map((count, i) => Math.abs(count - (before[i] as number)))
+  node.leave(false)
+  run.runUntil(() => moved()[0] !== 0, 1000, 'the first batch', 1)
+  assert.is(moved()[0], 16)
+  run.clock.advance(1500)
+  for (const count of moved().slice(1)) assert.ok(count > 700 && count < 1500, `${moved()} slots have moved`)
+  let isDone = false
+  node.transfer(30_000, (all) => {
+    isDone = all
+  })
+  run.runUntil(() => isDone, 800, 'the other slots to move')
+  assert.is(workload.errorCount, 0)
+  run.close()
+})
+
 test('the slots of a killed member fail over to a replica, and the restarted member is synchronised', () => {
   const { run, workload } = underLoad(3, 2, true)
   workload.exact = false

@@ -17,6 +17,10 @@
  *
  * 5. At the next tick after the confirmation, the remaining slots are offered again. Their batches
  * get the same term, so that routing tables stay small.
+ *
+ * A batch costs CPU time on all members, and requests wait if batches follow each other closely.
+ * So offers are paced, and the targets take turns. The first batches of a process are small,
+ * because V8 compiles their code.
  */
 
 import assert from 'node:assert/strict'
@@ -33,12 +37,15 @@ import { addToGroup, Role } from '../core/slot-table.ts'
 import {
   ACCEPT_WITHIN_MS,
   CALL_TIMEOUT_MS,
+  FIRST_BATCH_SLOTS,
   IN_SYNC_BEFORE_RETURN_MS,
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
   MAX_REMEMBERED_OFFERS,
   TAKE_BACK_MS,
+  TICK_MS,
   TRANSFER_BATCH_SLOTS,
+  TRANSFER_SLOT_MS,
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -67,6 +74,11 @@ export class OwnershipTransfer {
   readonly #streams: Pick<SlotStreams, 'transferred'>
   /** Targets with a pending offer. */
   readonly #offered = new Set<string>()
+  /** By target, oldest first: offers that wait for their turn. */
+  readonly #delayed = new Map<string, { readonly slots: SlotSet; readonly earlier: Term | null }>()
+  /** When the time that the offers so far may take is over, in ms of the clock. */
+  #pacedUntilMs = 0
+  #isPaced = true
   #pendingTransfers: PendingTransfer[] = []
   /** By number: offers that this member has accepted as a target. */
   readonly #requests = new Map<number, Request>()
@@ -90,9 +102,14 @@ export class OwnershipTransfer {
     )
   }
 
-  /** Whether an offer or a transfer of this member waits for its target. */
+  /** Whether an offer or a transfer of this member waits for its turn or its target. */
   get isPending(): boolean {
-    return this.#offered.size + this.#pendingTransfers.length > 0
+    return this.#delayed.size + this.#offered.size + this.#pendingTransfers.length > 0
+  }
+
+  /** From now on, each target gets a batch in each tick. */
+  hurry(): void {
+    this.#isPaced = false
   }
 
   /** Offers slots to their preferred owners. O(slots). */
@@ -215,7 +232,7 @@ export class OwnershipTransfer {
   /** `earlier`: the term of the previous batch. */
   #offer(target: string, slots: SlotSet, earlier: Term | null): void {
     const continues = this.#pendingTransfers.some((one) => one.target.name === target && one.rest.size > 0)
-    if (slots.size === 0 || continues || this.#offered.has(target)) return
+    if (slots.size === 0 || continues || this.#offered.has(target) || this.#delayed.has(target)) return
     const generation = this.#context.view().generationOf(target)
     if (generation === undefined) return
     const peer = { name: target, generation }
@@ -225,6 +242,10 @@ export class OwnershipTransfer {
       sender.backlogBytes > (this.#context.leaving() ? MAX_LEAVING_BACKLOG_BYTES : MAX_OFFER_BACKLOG_BYTES)
     )
       return
+    if (!this.#takeTurn(slots)) {
+      this.#delayed.set(target, { slots, earlier })
+      return
+    }
     this.#offered.add(target)
     this.#context.calls.call(target, CallKind.TransferOffer, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
       this.#offered.delete(target)
@@ -235,6 +256,15 @@ export class OwnershipTransfer {
     })
   }
 
+  /** Whether the pace allows a batch of these slots before the next tick. Counts it, if so. */
+  #takeTurn(slots: SlotSet): boolean {
+    const nowMs = this.#context.clock.now()
+    if (this.#isPaced && this.#pacedUntilMs >= nowMs + TICK_MS) return false
+    const batchMs = Math.min(slots.size, TRANSFER_BATCH_SLOTS) * TRANSFER_SLOT_MS
+    this.#pacedUntilMs = Math.max(nowMs, this.#pacedUntilMs) + batchMs
+    return true
+  }
+
   #transfer(target: PeerIdentity, number: number, accepted: SlotSet, earlier: Term | null): void {
     const { clock, table, logger, view } = this.#context
     const nowMs = clock.now()
@@ -242,11 +272,12 @@ export class OwnershipTransfer {
     const sender = this.#replicas.sender(target)
     const rest = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
     const slots = new SlotSet()
+    const most = Math.min(TRANSFER_BATCH_SLOTS, FIRST_BATCH_SLOTS + this.transferredTotal)
     // The new term keeps the kind of the old one: a minority term must not become a quorum term.
     // Slots with another kind are sent in a batch of their own.
     let hasQuorum: boolean | undefined
     for (const slot of rest) {
-      if (slots.size === TRANSFER_BATCH_SLOTS) break
+      if (slots.size === most) break
       if (sender?.inSync(slot, nowMs) !== true) continue
       hasQuorum ??= table.knownTerm(slot).hasQuorum
       if (table.knownTerm(slot).hasQuorum === hasQuorum) slots.add(slot)
@@ -268,8 +299,12 @@ export class OwnershipTransfer {
     if (!fits) logger.info({ target: target.name, slots: slots.size + rest.size }, 'transferring slots')
   }
 
-  /** Checks transfers that were not confirmed yet, and continues those that are. */
+  /** Sends delayed offers, checks unconfirmed transfers, and continues the confirmed ones. */
   checkPending(nowMs: number): void {
+    for (const [target, { slots, earlier }] of [...this.#delayed]) {
+      this.#delayed.delete(target)
+      this.#offer(target, slots, earlier)
+    }
     for (const transfer of [...this.#pendingTransfers]) {
       if (this.#unconfirmed(transfer).size === 0) {
         this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - transfer.sentMs)

@@ -292,15 +292,15 @@ test('a leaving member transfers all slots to its replica, with a short pause an
   assert.ok(scene.a.transfer.longestPauseMs <= 2 * TICK_MS + 5, `${scene.a.transfer.longestPauseMs} ms`)
 })
 
-test('many slots move in several transfers', () => {
-  const scene = new Scene().owning(Array.from({ length: 2 * TRANSFER_BATCH_SLOTS + 5 }, (_, slot) => slot))
+test('many slots move in batches that double up to their limit', () => {
+  const scene = new Scene().owning(Array.from({ length: 3 * TRANSFER_BATCH_SLOTS }, (_, slot) => slot))
   scene.leave()
   const taken = new Set<number>()
-  for (let ms = 0; ms < 300; ms++) {
+  for (let ms = 0; ms < 1500; ms++) {
     scene.clock.advance(1)
     taken.add(scene.b.table.primaries)
   }
-  assert.equal([...taken].slice(-3), [TRANSFER_BATCH_SLOTS, 2 * TRANSFER_BATCH_SLOTS, 2 * TRANSFER_BATCH_SLOTS + 5])
+  assert.equal([...taken], [0, 16, 48, 112, 240, 496, 752, 768])
   assert.is(scene.b.table.primariesByTerm().size, 1, 'the batches share their term')
 })
 
