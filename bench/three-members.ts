@@ -46,7 +46,7 @@ const HEADERS = [
 ]
 /** Until slots have moved to their members and are no longer reviewed. */
 const SETTLE_MS = 20_000
-const IDLE_MS = 20_000
+const IDLE_MS = 30_000
 const IDLE_GOAL = 0.015
 const AT_REPLICAS = { 'max-stale-ms': 1000 }
 
@@ -83,7 +83,7 @@ export async function measureMembers(
     await use(three)
     for (const server of three.servers) await server.end()
   }
-  const compare = async (what: string, load: Load, three: Group, other: Group | null, goal: number) => {
+  const compare = async (what: string, load: Load, three: Group, other: Group | null, goal: number | null) => {
     if (other === null) return
     const costs: [number[], number[]] = [[], []]
     for (const group of [other, three]) {
@@ -98,7 +98,11 @@ export async function measureMembers(
     const [own, others] = costs.map((micros) => median(micros).toFixed(1))
     const measured = `${ratioText(ratio)} x ${other.name}: ${own} µs, ${others} µs`
     console.error(`members: ${what}: ${measured}`)
-    rows.push([what, measured, `>= ${goal} x`, ratio.median >= goal ? 'yes' : '**no**'])
+    rows.push([
+      what,
+      measured,
+      ...(goal === null ? ['', ''] : [`>= ${goal} x`, ratio.median >= goal ? 'yes' : '**no**']),
+    ])
   }
   try {
     const [http, get] = [httpLoad(), respLoad('GET')]
@@ -107,27 +111,32 @@ export async function measureMembers(
     const valkey = hasValkey ? await replicatedValkey(groupOf) : null
     for (const group of [one, rival]) if (group !== null) await fill(group)
     if (valkey !== null) await fillOverResp(valkey)
+    const compareWithOne = async (what: string, load: Load, three: Group): Promise<void> => {
+      await compare(what, load, three, one, 0.85)
+      await compare('the same, with load on one member at a time', inTurn(load, [three, one]), three, one, null)
+    }
     await withThree({}, async (three) => {
       await compare('HTTP GET at the primary', http, three, rival, 0.35)
       await compare('RESP GET at the primary', get, three, valkey, 0.15)
       await compare('RESP SET', respLoad('SET'), three, valkey, 0.16)
       await compare('RESP SET, 300 connections', respLoad('SET', 300), three, valkey, 0.33)
-      await compare('RESP GET by clients that know the slots', await slotLoad([three, one]), three, one, 0.85)
+      await compareWithOne('RESP GET by clients that know the slots', await slotLoad([three, one]), three)
+      await pause(plan.quick ? 0 : SETTLE_MS)
       const idle = await idleShareOf(three, plan)
       const isMet = idle <= IDLE_GOAL ? 'yes' : '**no**'
       rows.push(['idle CPU of a member', `${(idle * 100).toFixed(1)} % of a core`, `<= ${IDLE_GOAL * 100} %`, isMet])
     })
     await withThree(AT_REPLICAS, (three) => compare('HTTP GET at replicas, two copies', http, three, rival, 0.5))
     await withThree({ ...AT_REPLICAS, replicas: 'all' }, async (three) => {
-      await compare('HTTP GET at replicas, a copy on each member', http, three, one, 0.85)
-      await compare('RESP GET at replicas, a copy on each member', get, three, one, 0.85)
-      // Three busy processes on one core also pay for the switches between them.
-      const singles = [...one.servers, ...(await jackdawMembers(1, {})), ...(await jackdawMembers(1, {}))]
-      const apart = groupOf('three single members', singles)
-      for (const server of singles) await fill({ ...apart, servers: [server] })
-      await compare('the same over HTTP, against as many processes', http, three, apart, 0.85)
-      await compare('the same over RESP, against as many processes', get, three, apart, 0.85)
+      await compareWithOne('HTTP GET at replicas, a copy on each member', http, three)
+      await compareWithOne('RESP GET at replicas, a copy on each member', get, three)
     })
+    // Three busy processes on one core also pay for the switches between them.
+    const singles = [...one.servers, ...(await jackdawMembers(1, {})), ...(await jackdawMembers(1, {}))]
+    const apart = groupOf('three single members', singles)
+    for (const server of singles) await fill({ ...apart, servers: [server] })
+    await compare('control: HTTP GET at three members that are no cluster', http, apart, one, null)
+    await compare('control: RESP GET at three members that are no cluster', get, apart, one, null)
   } finally {
     for (const server of started) await server.end()
   }
@@ -150,6 +159,18 @@ async function warmUp(group: Group, load: Load): Promise<void> {
   const endMs = performance.now() + (1000 * WARM_SECONDS * group.asked.length) / 3
   while (performance.now() < endMs) await load(group, SECONDS, WARM_CONNECTIONS)
   for (const server of group.servers) server.moveTo(String(SERVER_CORE))
+}
+
+/** A warm load that visits the servers of a group in turn, so that each has the core for itself. */
+function inTurn(load: Load, groups: readonly Group[]): Load {
+  const parts = new Map(groups.map((group) => [group, group.asked.map((server) => ({ ...group, asked: [server] }))]))
+  const each: Load = async (group, seconds) => {
+    let requests = 0
+    for (const part of parts.get(group) ?? []) requests += await load(part, Math.ceil(seconds / group.asked.length))
+    return requests
+  }
+  for (const { warm } of groups) warm.add(each)
+  return each
 }
 
 function cpuMicrosOf({ servers }: Group): number {
