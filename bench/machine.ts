@@ -90,6 +90,11 @@ export function describeMachine(): string {
   return `${model}, ${cpus().length} cores, Linux ${release()}${distribution()}, Node ${process.version}`
 }
 
+/** The time for which the host has kept this virtual machine waiting, in ms of all cores. */
+export function stolenMs(): number {
+  return 10 * Number(readFileSync('/proc/stat', 'utf8').split(/\s+/)[8])
+}
+
 function distribution(): string {
   try {
     const name = /^PRETTY_NAME="?([^"\n]*)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1]

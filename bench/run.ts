@@ -5,7 +5,8 @@
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
- * latency, cluster, patience and unsharded. `--traces FOLDER` has further traces for `misses`.
+ * latency, cluster, failover, stop, patience and unsharded.
+ * `--traces FOLDER` has further traces for `misses`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -13,7 +14,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
-import { measureCluster, measurePatience } from './cluster/index.ts'
+import { measureCluster, measureFailovers, measurePatience, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
 import { measureHostile } from './hostile.ts'
@@ -43,6 +44,7 @@ import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
 const PARTS_PAGE = 'docs/internals/part-benchmarks.md'
+const FAILURES_PAGE = 'docs/operating/failures.md'
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
 
@@ -114,6 +116,14 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return hasNetwork() ? measureCluster(plan.quick) : null
   },
 
+  async failover(plan) {
+    return hasNetwork() ? measureFailovers(plan.quick) : null
+  },
+
+  async stop(plan) {
+    return hasNetwork() ? measureStops(plan.quick) : null
+  },
+
   async patience(plan) {
     return hasNetwork() ? measurePatience(plan.quick) : null
   },
@@ -129,7 +139,10 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
   'bench latency': { page: MAIN_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
-  'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
+  'bench cluster': { page: MAIN_PAGE, names: ['cluster'] },
+  'bench failover': { page: FAILURES_PAGE, names: ['failover'] },
+  'bench stop': { page: FAILURES_PAGE, names: ['stop'] },
+  'bench patience': { page: FAILURES_PAGE, names: ['patience'] },
   'bench store': { page: PARTS_PAGE, names: ['store'] },
   'bench wait': { page: PARTS_PAGE, names: ['wait'] },
   'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },

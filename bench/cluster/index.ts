@@ -14,8 +14,6 @@ import { measureForwarding, measureReplicationCost } from './throughput.ts'
 type Measure = (quick: boolean) => Promise<Figure[]>
 
 const CLUSTER: Readonly<Record<string, Measure>> = {
-  failover: measureFailover,
-  'planned stop': measurePlannedStop,
   scaling: measureScaling,
   forwarding: measureForwarding,
   'replication lag': measureReplicationLag,
@@ -23,7 +21,14 @@ const CLUSTER: Readonly<Record<string, Measure>> = {
   queue: measureQueue,
 }
 
-/** Takes about 11 minutes, or 2 if `quick`. */
+export function measureFailovers(quick: boolean): Promise<Section> {
+  return section('Failover', { failover: measureFailover }, quick)
+}
+
+export function measureStops(quick: boolean): Promise<Section> {
+  return section('Planned stop', { 'planned stop': measurePlannedStop }, quick)
+}
+
 export function measureCluster(quick: boolean): Promise<Section> {
   return section('The cluster', CLUSTER, quick)
 }

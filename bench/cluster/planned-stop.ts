@@ -2,32 +2,62 @@
  * Measures a planned stop under load: one of three members receives SIGTERM, while clients write
  * keys of its slots through the other members. The results are the longest response time, failed
  * writes, and lost writes.
+ *
+ * Clients without pauses keep all cores busy, so their responses also wait for the scheduler. The
+ * longest response just before each stop shows how much of the time that explains.
  */
 import { setTimeout as pause } from 'node:timers/promises'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
 import type { RawClient } from '../../test/support/raw-resp.ts'
 import { until } from '../../test/support/until.ts'
+import { stolenMs } from '../machine.ts'
 import { type Figure, milliseconds } from './figure.ts'
-import { keysOf, lineTo, slotsOf, withMembers } from './members.ts'
+import { keysOf, lineTo, withMembers } from './members.ts'
 
 const HOSTS = 3
-const CLIENTS = 8
 const STOPS = 6
 const QUICK_STOPS = 2
 const PAUSE_GOAL_MS = 50
 const RETURN_MS = 60_000
 /** V8 compiles the path of a request in this time. */
 const WARM_MS = 3000
+/** The default of the server. Other benchmarks stop faster. */
+const DRAIN_MS = 5000
+const CALM_MS = 2000
+/** With more CPU steal during a stop, 2 % of two cores, the machine was not idle. */
+const MAX_STOLEN_MS = 250
+
+interface Load {
+  readonly name: string
+  readonly clients: number
+  /** Each client sends a write in this period. 0: as soon as it has the last response. */
+  readonly periodMs: number
+}
+
+const LOADS: readonly Load[] = [
+  // As fortio in the README.
+  { name: '500 writes/s', clients: 50, periodMs: 100 },
+  { name: 'clients without pauses', clients: 8, periodMs: 0 },
+]
 
 export async function measurePlannedStop(quick: boolean): Promise<Figure[]> {
-  return withMembers({ hosts: HOSTS }, async (members) => {
+  return withMembers({ hosts: HOSTS, flags: { 'drain-ms': DRAIN_MS } }, async (members) => {
     const stops: Stop[] = []
-    for (let i = 0; i < (quick ? QUICK_STOPS : STOPS); i++) {
-      const stop = await stopOne(members, i % HOSTS, i)
-      console.error(`  ${members.name(i % HOSTS)}: ${JSON.stringify(stop)}`)
-      stops.push(stop)
+    const figures: Figure[] = []
+    const times = quick ? QUICK_STOPS : STOPS
+    for (const load of LOADS) {
+      const counted: Stop[] = []
+      const repeated: Stop[] = []
+      while (counted.length < times) {
+        const stop = await stopOne(members, stops.length, load)
+        console.error(`  ${load.name}: ${JSON.stringify(stop)}`)
+        stops.push(stop)
+        if (stop.stolenMs > MAX_STOLEN_MS && repeated.length < times) repeated.push(stop)
+        else counted.push(stop)
+      }
+      figures.push(pauseFigure(load, counted, repeated))
     }
-    const longest = Math.max(...stops.map(({ longestMs }) => longestMs))
     const sum = (of: (stop: Stop) => number): number => stops.reduce((all, stop) => all + of(stop), 0)
     const [writes, failed, lost] = [sum((stop) => stop.writes), sum((stop) => stop.failed), sum((stop) => stop.lost)]
     return [
@@ -37,14 +67,22 @@ export async function measurePlannedStop(quick: boolean): Promise<Figure[]> {
         goal: '0 and 0',
         met: failed === 0 && lost === 0,
       },
-      {
-        what: 'planned stop: longest response time for a transferred slot',
-        measured: `${milliseconds(longest)}. Each stop: ${stops.map(({ longestMs }) => Math.round(longestMs)).join(', ')}`,
-        goal: `<= ${PAUSE_GOAL_MS} ms`,
-        met: longest <= PAUSE_GOAL_MS,
-      },
+      ...figures,
     ]
   })
+}
+
+function pauseFigure({ name }: Load, stops: readonly Stop[], repeated: readonly Stop[]): Figure {
+  const longest = Math.max(...stops.map(({ longestMs }) => longestMs))
+  const each = (some: readonly Stop[], field: keyof Stop): string =>
+    some.map((stop) => Math.round(stop[field])).join(', ')
+  const others = repeated.length === 0 ? '' : `. Repeated because of CPU steal: ${each(repeated, 'longestMs')}`
+  return {
+    what: `planned stop, ${name}: longest response time for a transferred slot`,
+    measured: `${milliseconds(longest)}. Each stop: ${each(stops, 'longestMs')}. Before it: ${each(stops, 'longestBeforeMs')}${others}`,
+    goal: `<= ${PAUSE_GOAL_MS} ms`,
+    met: longest <= PAUSE_GOAL_MS,
+  }
 }
 
 interface Stop {
@@ -52,23 +90,32 @@ interface Stop {
   readonly failed: number
   readonly lost: number
   readonly longestMs: number
+  readonly longestBeforeMs: number
+  readonly stolenMs: number
 }
 
-async function stopOne(members: NetworkedMembers, host: number, round: number): Promise<Stop> {
+async function stopOne(members: NetworkedMembers, round: number, load: Load): Promise<Stop> {
+  const host = round % HOSTS
   const others = Array.from({ length: HOSTS }, (_, other) => other).filter((other) => other !== host)
   const through = others[0] as number
   await until(
-    async () => (await slotsOf(members, host, through)) > 0,
-    `${members.name(host)} to serve slots again`,
+    async () => (await members.report(through)).members.every(({ slots }) => slots > SLOT_COUNT / (HOSTS + 1)),
+    'all members to have their slots again',
     RETURN_MS,
   )
-  const keys = await keysOf(members, host, through, CLIENTS, `stop-${round}-`)
+  const keys = await keysOf(members, host, through, load.clients, `stop-${round}-`)
   const clients = await Promise.all(
     keys.map(async (key, i) => new Writer(await lineTo(members, others[i % others.length] as number), key)),
   )
+  const takeLongestMs = (): number => Math.max(...clients.map((client) => client.takeLongestMs()))
   try {
     await pause(WARM_MS)
-    for (const client of clients) client.longestMs = 0
+    for (const [i, client] of clients.entries()) client.pace(load.periodMs, i / clients.length)
+    await pause(CALM_MS)
+    takeLongestMs()
+    await pause(CALM_MS)
+    const longestBeforeMs = takeLongestMs()
+    const stolenBeforeMs = stolenMs()
     members.signal(host, 'SIGTERM')
     const code = await members.ended(host)
     if (code !== 0) throw new Error(`${members.name(host)} ended with ${code}`)
@@ -80,7 +127,9 @@ async function stopOne(members: NetworkedMembers, host: number, round: number): 
       writes: sum(({ writes }) => writes),
       failed: sum(({ failed }) => failed),
       lost,
-      longestMs: Math.max(...clients.map(({ longestMs }) => longestMs)),
+      longestMs: takeLongestMs(),
+      longestBeforeMs,
+      stolenMs: stolenMs() - stolenBeforeMs,
     }
   } finally {
     for (const client of clients) client.close()
@@ -94,7 +143,9 @@ async function stopOne(members: NetworkedMembers, host: number, round: number): 
 class Writer {
   writes = 0
   failed = 0
-  longestMs = 0
+  #longestMs = 0
+  #periodMs = 0
+  #phaseMs = 0
   readonly #line: RawClient
   readonly #key: string
   readonly #done: Promise<void>
@@ -105,6 +156,19 @@ class Writer {
     this.#line = line
     this.#key = key
     this.#done = this.#run()
+  }
+
+  /** `phase` is a share of the period. */
+  pace(periodMs: number, phase: number): void {
+    this.#periodMs = periodMs
+    this.#phaseMs = periodMs * phase
+  }
+
+  /** The longest response time since the last call. */
+  takeLongestMs(): number {
+    const ms = this.#longestMs
+    this.#longestMs = 0
+    return ms
   }
 
   async stop(): Promise<void> {
@@ -123,14 +187,20 @@ class Writer {
     this.#line.close()
   }
 
+  /** Timers may fire a little early, so the next write is at least half a period away. */
+  #waitMs(): number {
+    return 1.5 * this.#periodMs - ((performance.now() + this.#phaseMs) % this.#periodMs)
+  }
+
   async #run(): Promise<void> {
     while (!this.#stopped) {
+      if (this.#periodMs > 0) await pause(this.#waitMs())
       const number = this.writes + 1
       const sentMs = performance.now()
       const reply = await this.#line
         .ask('SET', this.#key, String(number))
         .catch((error: Error) => Buffer.from(`-${error.message}`))
-      this.longestMs = Math.max(this.longestMs, performance.now() - sentMs)
+      this.#longestMs = Math.max(this.#longestMs, performance.now() - sentMs)
       this.writes = number
       if (reply[0] === 0x2b) this.#confirmed = number
       else {
