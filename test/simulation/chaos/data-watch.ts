@@ -236,12 +236,23 @@ export class DataWatch {
         (other) => other.name === entry.writer && other.node.internals.replication.needsMerge(slot),
       )
       if (copies >= wanted || (copies > 0 && isPending) || this.#mayBeForgotten(entry)) continue
+      if (copies === 0 && this.#isOfCrashedMinority(instance, entry)) continue
       this.#verdict.broken(
         'copies are replaced first',
         `${instance.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
       )
       return
     }
+  }
+
+  /**
+   * Whether the entry is back from the volume of its writer. "A member that crashes on the smaller
+   * side of a partition loses its writes of that time" (docs/guides/data-on-disk.md).
+   */
+  #isOfCrashedMinority(holder: Instance, entry: Entry): boolean {
+    const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
+    if (write === undefined || !write.isInMinority || write.request.isConfirmed) return false
+    return write.instance !== holder && write.instance.name === holder.name
   }
 
   /**

@@ -58,6 +58,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [990005, 'the check asked for an unconfirmed write that an isolated member had evicted before its crash'],
   [1201710, 'the check dated a partition from an earlier reset, before the end of the only replica'],
   [1210147, 'the check counted a member for a majority that Kubernetes had scaled down behind a partition'],
+  [1220462, 'the check asked for copies of unconfirmed writes of a member that had crashed in a minority'],
 ])
 
 /** One test for each seed. */
