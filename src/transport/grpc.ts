@@ -31,6 +31,7 @@ import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { MessagePool } from '../lib/message-pool.ts'
+import { reset, resetAtEnd } from './connection-reset.ts'
 import { discardUsedBuffers } from './grpc-buffers.ts'
 import { StreamSecurity } from './stream-security.ts'
 import {
@@ -93,6 +94,7 @@ const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMeth
 subscribe(STREAM_DIALLED, (message) => {
   const { stream, headers } = message as { readonly stream: ClientHttp2Stream; readonly headers: OutgoingHttpHeaders }
   if (CHANNELS.some((channel) => METHODS[channel].path === headers[':path'])) discardUsedBuffers(stream)
+  if (headers[':path'] === METHODS.request.path && stream.session !== undefined) resetAtEnd(stream.session)
 })
 
 /** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 700. */
@@ -270,11 +272,16 @@ export class GrpcStreams implements StreamTransport {
       return
     }
     const accept = this.#accept
+    const session = this.#connections.get(call.getPeer())?.session
     let handlers: MessageStreamHandlers | null = null
     const stream = this.#track(
       call,
       { message: (message) => handlers?.message(message), closed: (reason) => handlers?.closed(reason) },
-      (isBroken) => isBroken || call.end(),
+      (isBroken) => {
+        if (isBroken) return
+        if (channel === 'request' && session) reset(session)
+        call.end()
+      },
     )
     handlers = accept(stream, channel, () => this.#introduced(call.getPeer()))
   }

@@ -62,7 +62,10 @@ export interface MessageStream {
   send(message: Buffer, headroom?: number): void
   /** Bytes that were queued and not sent yet. */
   readonly queuedBytes: number
-  /** Closes the stream. `closed` is not called. May be called twice. */
+  /**
+   * Closes the stream. `closed` is not called. May be called twice. The request channel discards
+   * its unsent messages, also when it breaks, because their calls may be repeated on another way.
+   */
   close(): void
 }
 

@@ -172,7 +172,7 @@ test('a close by the dialler is reported at the other end, once', () =>
 
 test('a close by the acceptor is reported at the dialler, once, after all earlier messages', () =>
   between(async (a, _b, address, arrived) => {
-    const near = dial(a, address, 'request')
+    const near = dial(a, address, 'replication')
     near.stream?.send(Buffer.from('x'))
     await until(() => arrived[0]?.[1].messages.length === 1, 'the stream to arrive')
     const far = (arrived[0] as (typeof arrived)[0])[1]

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { hkdfSync } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { connect, createServer, type Server, type Socket } from 'node:net'
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { suite } from 'uvu'
@@ -87,7 +87,8 @@ async function recorder(target: number): Promise<{ server: Server; port: number;
     const far = connect(target, '127.0.0.1')
     near.on('data', (bytes: Buffer) => sent.push(bytes))
     near.pipe(far).pipe(near)
-    for (const socket of [near, far]) socket.on('error', () => {})
+    near.on('error', () => far.destroy())
+    far.on('error', () => near.destroy())
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   return { server, port: (server.address() as { port: number }).port, sent }
@@ -111,6 +112,49 @@ test('members with a common key exchange messages of any size, and the network c
   echo.streams.close()
   server.close()
 })
+
+for (const keys of [[], [OLD]]) {
+  for (const side of ['dialler', 'acceptor'] as const) {
+    test(`the ${side} ends a request stream with a reset, ${keys.length === 0 ? 'in plaintext' : 'with TLS'}`, async () => {
+      const echo = await new Echo(security(keys)).listen()
+      const dialler = new GrpcStreams(new SystemClock(), security(keys))
+      const sockets: Socket[] = []
+      let end: string | undefined
+      const proxy = createServer((near) => {
+        const far = connect(echo.port, '127.0.0.1')
+        sockets.push(near, far)
+        for (const socket of sockets) socket.on('error', () => {})
+        near.pipe(far).pipe(near)
+        const watched = side === 'dialler' ? near : far
+        watched.on('error', ({ code }: NodeJS.ErrnoException) => {
+          end ??= code
+        })
+        watched.on('end', () => {
+          end ??= 'FIN'
+        })
+      }).listen(0, '127.0.0.1')
+      try {
+        await once(proxy, 'listening')
+        let isEchoed = false
+        const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`
+        const message = (): void => {
+          isEchoed = true
+        }
+        dialler.dial(address, 'request', { message, closed() {} }).send(Buffer.from('hello'))
+        await until(() => isEchoed, 'the echo')
+        if (side === 'dialler') dialler.close()
+        else echo.streams.close()
+        await until(() => end !== undefined, 'the connection to end')
+        assert.is.not(end, 'FIN')
+      } finally {
+        dialler.close()
+        echo.streams.close()
+        for (const socket of sockets) socket.destroy()
+        proxy.close()
+      }
+    })
+  }
+}
 
 test('without a common key, no message arrives', async () => {
   assert.is(await attempts(security([OLD]), security([NEW])), 0, 'another key')
