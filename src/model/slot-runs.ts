@@ -25,7 +25,7 @@ export function sameUntil(bySlot: readonly (object | string | null)[], from: num
   return end
 }
 
-/** The same for numbers. One function for all kinds of arrays would be ten times slower. */
+/** The same for numbers. One function for all kinds of arrays would be megamorphic. */
 export function sameNumberUntil(bySlot: Uint8Array | Uint32Array | Float64Array, from: number, to: number): number {
   const value = bySlot[from]
   let end = from + 1

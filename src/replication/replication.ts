@@ -532,7 +532,7 @@ export class Replication {
     this.#replicas.markDirty()
   }
 
-  /** The end of the process waits for the remaining transfers. */
+  /** Ends the pacing of transfers. */
   hurry(): void {
     this.#transfer.hurry()
   }

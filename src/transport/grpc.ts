@@ -200,7 +200,7 @@ export class GrpcStreams implements StreamTransport {
       isConnected = true
     })
     const stream = this.#track(call, handlers, (isBroken) => {
-      // A closed stream must not send anything later.
+      // A stream that is still connecting or has queued messages would send them while it waits.
       const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
       if (isBroken) client.close()
       else if (!mayWait) hangUp()

@@ -76,7 +76,7 @@ export class OwnershipTransfer {
   readonly #offered = new Set<string>()
   /** By target, oldest first: offers that wait for their turn. */
   readonly #delayed = new Map<string, { readonly slots: SlotSet; readonly earlier: Term | null }>()
-  /** When the time that the offers so far may take is over, in ms of the clock. */
+  /** The end of the time that earlier offers have reserved, in ms of the clock. */
   #pacedUntilMs = 0
   #isPaced = true
   #pendingTransfers: PendingTransfer[] = []
