@@ -568,7 +568,7 @@ export class Node {
       this.#replication.memberTableVersion({ name, generation }, meta.tableVersion)
     } else if (previous === undefined || isLive(previous)) {
       this.#members.memberDown(member)
-      this.#links.drop(name)
+      this.#links.drop(name, state === 'left')
       this.#refreshView()
       this.#replication.memberGone(name)
       // The failover begins now.

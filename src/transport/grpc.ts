@@ -85,8 +85,11 @@ const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepa
 
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
-/** Called once when a stream is over. `isBroken`: it was not closed here. */
-type Release = (isBroken: boolean) => void
+/**
+ * Called once when a stream is over. `broken`: it was not closed here. `left`: it was closed
+ * because the other member has left.
+ */
+type Release = (cause: 'broken' | 'closed' | 'left') => void
 
 const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
 
@@ -199,11 +202,11 @@ export class GrpcStreams implements StreamTransport {
     call.once('metadata', () => {
       isConnected = true
     })
-    const stream = this.#track(call, handlers, (isBroken) => {
+    const stream = this.#track(call, handlers, (cause) => {
       // A stream that is still connecting or has queued messages would send them while it waits.
       const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
-      if (isBroken) client.close()
-      else if (!mayWait) hangUp()
+      if (cause === 'broken') client.close()
+      else if (cause === 'closed' || !mayWait) hangUp()
       else {
         this.#hangUps.push(hangUp)
         this.#hangUpLater()
@@ -277,8 +280,8 @@ export class GrpcStreams implements StreamTransport {
     const stream = this.#track(
       call,
       { message: (message) => handlers?.message(message), closed: (reason) => handlers?.closed(reason) },
-      (isBroken) => {
-        if (isBroken) return
+      (cause) => {
+        if (cause === 'broken') return
         if (channel === 'request' && session) reset(session)
         call.end()
       },
@@ -287,9 +290,9 @@ export class GrpcStreams implements StreamTransport {
   }
 
   #track(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
-    const stream = openStream(call, handlers, (isBroken) => {
+    const stream = openStream(call, handlers, (cause) => {
       this.#open.delete(stream)
-      release(isBroken)
+      release(cause)
     })
     this.#open.add(stream)
     return stream
@@ -320,7 +323,7 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
   const finish = (reason: string): void => {
     if (over) return
     over = true
-    release(true)
+    release('broken')
     handlers.closed(reason)
   }
   call.on('data', (message: Buffer) => {
@@ -349,10 +352,10 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
     get queuedBytes() {
       return queuedBytes
     },
-    close: () => {
+    close: (hasLeft) => {
       if (over) return
       over = true
-      release(false)
+      release(hasLeft ? 'left' : 'closed')
     },
   }
 }

@@ -104,8 +104,9 @@ export class Links {
     this.#peers.set(peer.name, new PeerLinks(this.#options, this.#users, peer, address))
   }
 
-  drop(name: string): void {
-    this.#peers.get(name)?.close()
+  /** `hasLeft`: see `MessageStream.close`. */
+  drop(name: string, hasLeft: boolean = false): void {
+    this.#peers.get(name)?.close(hasLeft)
     this.#peers.delete(name)
   }
 
@@ -204,10 +205,10 @@ class PeerLinks {
     for (const channel of CHANNELS) if (users.has(channel)) this.#dial(channel, FIRST_RETRY_MS)
   }
 
-  close(): void {
+  close(hasLeft: boolean = false): void {
     this.#closed = true
     for (const timer of this.#timers.values()) timer.cancel()
-    for (const stream of this.#streams.values()) stream.close()
+    for (const stream of this.#streams.values()) stream.close(hasLeft)
     for (const handlers of this.#handlers.values()) handlers.closed('peer dropped')
     this.#handlers.clear()
   }

@@ -65,8 +65,9 @@ export interface MessageStream {
   /**
    * Closes the stream. `closed` is not called. May be called twice. The request channel discards
    * its unsent messages, also when it breaks, because their calls may be repeated on another way.
+   * `hasLeft`: the other member has left and executes nothing, so the connection may end later.
    */
-  close(): void
+  close(hasLeft?: boolean): void
 }
 
 export interface MessageStreamHandlers {

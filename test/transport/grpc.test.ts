@@ -84,6 +84,28 @@ test('a stream carries messages in both directions, in order', () =>
     assert.is(near.closings.length + far.closings.length, 0)
   }))
 
+test('a connection ends at once, but those to a member that has left end one after the other', () =>
+  between(async (_a, _b, address, arrived) => {
+    const clock = new FakeClock()
+    const near = new GrpcStreams(clock)
+    const closed = (): number[] => arrived.map(([, far]) => far.closings.length)
+    try {
+      for (const [i, hasLeft] of [true, true, false].entries()) {
+        const end = dial(near, address, 'request')
+        await until(() => arrived.length > i, 'the stream to arrive')
+        arrived[i]?.[1].stream?.send(Buffer.from('welcome'))
+        await until(() => end.messages.length > 0, 'the response')
+        end.stream?.close(hasLeft)
+      }
+      for (const expected of ['0,0,1', '1,0,1', '1,1,1']) {
+        await until(() => closed().join() === expected, `the ends ${expected}`)
+        clock.advance(100)
+      }
+    } finally {
+      near.close()
+    }
+  }))
+
 test('proxies in the environment are not used between members', () =>
   between(async (a, _b, address, arrived) => {
     process.env['http_proxy'] = 'http://127.0.0.1:9'
