@@ -10,6 +10,7 @@ import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
 import { ConfigError, helpText, processOptions } from './config/index.ts'
 import { SystemClock } from './lib/clock.ts'
+import { SHARED_BLOCK_BYTES } from './lib/garbage.ts'
 import { SystemRandom } from './lib/random.ts'
 import { openLog } from './observability/index.ts'
 import { startLines } from './server/banner.ts'
@@ -24,6 +25,7 @@ if (process.argv.includes('--version')) {
   console.log(packageJson.version)
   process.exit(0)
 }
+Buffer.poolSize = SHARED_BLOCK_BYTES
 await run(optionsOrExit())
 
 function optionsOrExit(): ReturnType<typeof processOptions> {

@@ -28,6 +28,13 @@ const OLD_BYTES = 8 * 1024 * 1024
 /** A large heap takes longer to collect, so survivors may reach this share of it. */
 const OLD_SHARE = 1 / 4
 
+/**
+ * For `Buffer.poolSize`: the blocks from which Node cuts small buffers. A block of its default
+ * 64 KiB is in use for so long that it leaves the young generation. Small requests alone then cause
+ * a collection of the whole heap from here.
+ */
+export const SHARED_BLOCK_BYTES = 8 * 1024
+
 export interface Heap {
   /** `bufferBytes` is the memory outside the heap, including garbage. */
   measure(): { readonly heapBytes: number; readonly bufferBytes: number }

@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream'
 import { garbage } from '../lib/garbage.ts'
 
 const HEADER_BYTES = 5
-/** Smaller messages are left to the collector. Node cuts their buffers from a shared one. */
+/** Smaller messages are left to the collector. Node may cut their buffers from a shared one. */
 const MIN_BYTES = 32 * 1024
 
 type Written = (error?: Error | null) => void
