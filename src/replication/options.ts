@@ -197,10 +197,10 @@ export const ENTRY_CHECK_MS = 2
 /** Wait for a confirmation before the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
 /**
- * Number of slots that move to one member at a time: 256, and 16 in simulations with few slots.
+ * Number of slots that move to one member at a time: 128, and 16 in simulations with few slots.
  * Their requests wait for the CPU time that all of them need. Lower: a transfer takes longer.
  */
-export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
+export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
 /** Slots in the first batch of a process. The next ones double. Higher: a longer first pause. */
 export const FIRST_BATCH_SLOTS = 16
 /**
