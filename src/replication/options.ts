@@ -201,6 +201,8 @@ export const TAKE_BACK_MS = 2000
  * Their requests wait for the CPU time that all of them need. Lower: a transfer takes longer.
  */
 export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
+/** The same for a member that is out of time. Lower: its stop takes longer. */
+export const HURRIED_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
 /** Slots in the first batch of a process. The next ones double. Higher: a longer first pause. */
 export const FIRST_BATCH_SLOTS = 16
 /**

@@ -38,6 +38,7 @@ import {
   ACCEPT_WITHIN_MS,
   CALL_TIMEOUT_MS,
   FIRST_BATCH_SLOTS,
+  HURRIED_BATCH_SLOTS,
   IN_SYNC_BEFORE_RETURN_MS,
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
@@ -272,7 +273,8 @@ export class OwnershipTransfer {
     const sender = this.#replicas.sender(target)
     const rest = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
     const slots = new SlotSet()
-    const most = Math.min(TRANSFER_BATCH_SLOTS, FIRST_BATCH_SLOTS + this.transferredTotal)
+    const batchSlots = this.#isPaced ? TRANSFER_BATCH_SLOTS : HURRIED_BATCH_SLOTS
+    const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
     // The new term keeps the kind of the old one: a minority term must not become a quorum term.
     // Slots with another kind are sent in a batch of their own.
     let hasQuorum: boolean | undefined
