@@ -22,8 +22,6 @@ export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
 const MAX_JUMP_MS = 100 * 365 * 86_400_000
 
 export class HybridClock {
-  /** The largest measured difference to the clock of another member. */
-  skewMs: number = MAX_LEAD_MS
   /** False while the clock of a new member has not been compared with those of the others. */
   settled = true
   readonly #clock: Clock

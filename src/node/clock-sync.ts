@@ -13,7 +13,7 @@ import type { HybridClock } from '../model/hybrid-clock.ts'
 import { isLive } from '../model/member-state.ts'
 import type { TimeHistory } from '../model/time-history.ts'
 import type { ClusterMembers } from './cluster-members.ts'
-import { CLOCK_CHECK_MS, SKEW_DECAY } from './options.ts'
+import { CLOCK_CHECK_MS } from './options.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock
@@ -68,7 +68,6 @@ export class ClockSync {
       met: membership.joined,
       alone,
     })
-    hybrid.skewMs = Math.max(this.#time.stats().spreadMs, hybrid.skewMs * SKEW_DECAY)
     const { own } = this.#time
     if (own.offsetMs !== this.#toldMs || change !== null) {
       this.#toldMs = own.offsetMs

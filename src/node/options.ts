@@ -44,8 +44,3 @@ export const LABEL_RETRY_MS = 2_000
 
 /** Interval of the checks after the clock has settled. Before that, every call checks. */
 export const CLOCK_CHECK_MS = 1_000
-/**
- * How fast an earlier skew is forgotten. Versions written by a member that has left still have its
- * clock.
- */
-export const SKEW_DECAY = 0.85

@@ -130,8 +130,12 @@ export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
 /** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
 export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
-/** The highest stamp that the receiver knows. It applies a rule in the request with this stamp. */
-export const CLOCK = call(CallKind.Clock, nullable(rule), stamp)
+/** The highest stamp that a member knows, and its stamp time. */
+const clocks = struct({ latest: stamp, stampMs: u48 })
+export type Clocks = ValueOf<typeof clocks>
+
+/** The receiver applies a rule in the request with its highest stamp. */
+export const CLOCK = call(CallKind.Clock, nullable(rule), clocks)
 /** Deletes everything up to a stamp. The database `DATABASES` means all. */
 export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
 export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)

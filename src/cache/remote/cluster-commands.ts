@@ -18,7 +18,17 @@ import { DiskWait } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
-import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE } from './call-table.ts'
+import {
+  CLOCK,
+  type Clocks,
+  COUNT,
+  FLUSH,
+  INVALIDATE,
+  INVALIDATE_TAGS,
+  PUBLISH,
+  RANDOM_KEY,
+  SIZE,
+} from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
 import { ReplicaCount } from './replica-count.ts'
@@ -111,8 +121,8 @@ export class ClusterCommands implements Cluster {
 
   /** Flushes a database, or all for `DATABASES`. See `Cache.flush`. */
   flush(database: number, done: Done<FlushResult>): void {
-    this.#askClocks(null, done, (latest, unreached) => {
-      const stamp = this.#withMargin(latest)
+    this.#askClocks(null, done, (clocks, unreached) => {
+      const stamp = withMargin(clocks)
       this.#flushHere(stamp, database)
       this.#tellOthers(FLUSH, { stamp, database }, unreached, done)
     })
@@ -121,7 +131,7 @@ export class ClusterCommands implements Cluster {
   /** Flushes a database whose entries all have their primary here, so no other clock counts. */
   flushAtOnce(database: number): void {
     if (this.#context.ownership.refusesWrites) throw writesRefused()
-    const stamp = this.#withMargin(this.#latest())
+    const stamp = withMargin(this.#clockHere(null))
     this.#flushHere(stamp, database)
     this.#tellOthers(FLUSH, { stamp, database }, [], () => {})
   }
@@ -132,10 +142,10 @@ export class ClusterCommands implements Cluster {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
       return
     }
-    this.#askClocks(prefix, done, (latest, unreached) => {
+    this.#askClocks(prefix, done, (clocks, unreached) => {
       // The margin puts versions ahead of the clock. That is only accepted if a member may be
       // writing that has not got the rule.
-      const { ms, counter } = unreached.length > 0 ? this.#withMargin(latest) : latest
+      const { ms, counter } = unreached.length > 0 ? withMargin(clocks) : clocks.latest
       const rule = { scope: 'prefix', prefix, ms, counter } as const
       this.#context.ownership.invalidate(rule)
       this.#tellOthers(INVALIDATE, rule, unreached, done)
@@ -149,7 +159,7 @@ export class ClusterCommands implements Cluster {
       done(new CacheError('TRY_AGAIN', 'too many different tags were invalidated in the last seconds'), null)
       return
     }
-    this.#askClocks(null, done, (latest, unreached) => {
+    this.#askClocks(null, done, ({ latest }, unreached) => {
       // From the clock, so that thousands of commands a second do not add their margins up.
       const aheadMs = hybrid.stampMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
@@ -182,7 +192,7 @@ export class ClusterCommands implements Cluster {
   #askClocks(
     prefix: Buffer | null,
     done: Done<FlushResult>,
-    next: (latest: Stamp, unreached: readonly string[]) => void,
+    next: (clocks: Clocks, unreached: readonly string[]) => void,
     untilMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs,
   ): void {
     const { clock, hybrid, ownership } = this.#context
@@ -200,30 +210,23 @@ export class ClusterCommands implements Cluster {
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Without the clock of a member, its entries may be above the stamp.
-      next([...clocks.values()].reduce(laterStamp, own), [...unreachable, ...names.filter((name) => !clocks.has(name))])
+      next([...clocks.values()].reduce(laterClocks, own), [
+        ...unreachable,
+        ...names.filter((name) => !clocks.has(name)),
+      ])
     })
   }
 
   /**
-   * Returns `#latest`, and hides the keys of `asked`, a rule with the time of the request, at once.
+   * Reads the clock, and hides the keys of `asked`, a rule with the time of the request, at once.
    * Otherwise an EXPIRE could give an old value a version above the final rule.
    */
-  #clockHere(asked: InvalidationRule | null): Stamp {
+  #clockHere(asked: InvalidationRule | null): Clocks {
     const { ownership, hybrid } = this.#context
     const latest = this.#latest()
     // A late request would also hide values that were written after the response to the client.
     if (asked !== null && hybrid.stampMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
-    return latest
-  }
-
-  /**
-   * A stamp above `latest`, and `FLUSH_MARGIN_MS` ahead of the fastest clock. `latest` may have the
-   * margin of an earlier command, which must not count twice.
-   */
-  #withMargin(latest: Stamp): Stamp {
-    const { hybrid } = this.#context
-    const clockMs = Math.min(latest.ms, Math.floor(hybrid.stampMs() + hybrid.skewMs))
-    return { ms: Math.max(latest.ms + 1, clockMs + FLUSH_MARGIN_MS), counter: 0 }
+    return { latest, stampMs: hybrid.settled ? hybrid.stampMs() : 0 }
   }
 
   #tellOthers<Request>(
@@ -443,4 +446,16 @@ function partlyPublished(receivers: number, untold: number): CacheError {
     'PARTLY_PUBLISHED',
     `delivered to ${receivers} subscribers; ${who} did not respond and may have more`,
   )
+}
+
+function laterClocks(one: Clocks, other: Clocks): Clocks {
+  return { latest: laterStamp(one.latest, other.latest), stampMs: Math.max(one.stampMs, other.stampMs) }
+}
+
+/**
+ * A stamp above `latest`, and `FLUSH_MARGIN_MS` ahead of the fastest clock. `latest` may have the
+ * margin of an earlier command, which must not count twice.
+ */
+function withMargin({ latest, stampMs }: Clocks): Stamp {
+  return { ms: Math.max(latest.ms + 1, stampMs + FLUSH_MARGIN_MS), counter: 0 }
 }

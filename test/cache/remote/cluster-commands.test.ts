@@ -349,6 +349,18 @@ test('a flush names a member with an unknown clock, because its entries may have
   assert.is(store.stats().entries, 0)
 })
 
+test('the margin of a flush counts from the fastest clock, and not from an earlier margin', () => {
+  const cluster = new CacheCluster()
+  const { hybrid, store } = cluster.member('b')
+  hybrid.follow(hybrid.stampOffsetMs + 300)
+  for (const by of NAMES) {
+    const beganMs = hybrid.stampMs()
+    flush(cluster, by)
+    const fromMs = store.rules.highest.ms - 200
+    assert.ok(beganMs <= fromMs && fromMs <= hybrid.stampMs(), `${fromMs - beganMs} ms after the request to ${by}`)
+  }
+})
+
 test('a request for the clock hides the keys of its prefix, unless it is late', () => {
   const cluster = new CacheCluster()
   const [calls, { name, hybrid }] = [new MemberCalls(cluster.member('a')), cluster.member('b')]
