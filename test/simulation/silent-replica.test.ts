@@ -98,6 +98,13 @@ test('a substitute gets only the missed writes, confirms new ones, and deletes t
   scene.assertCrashUndoesNothing()
 })
 
+test('a member that is leaving gets the missed writes if there is no other', () => {
+  const scene = new Scene(3)
+  for (const { node } of scene.others) node.leave(false)
+  scene.run.clock.advance(UNDONE_MS)
+  scene.assertCrashUndoesNothing()
+})
+
 test('if the substitute stops, the next member gets the missed writes', () => {
   const scene = new Scene(5)
   scene.run.clock.advance(UNDONE_MS)

@@ -67,10 +67,10 @@ export class AssignmentCache {
       ...this.#unreachable,
       ...[...this.#senders.values()].filter(({ isSilent }) => isSilent).map(({ peer }) => peer.name),
     ])
-    const replicas = new Set([
-      ...view.replicaMembers(slot, self, this.#unreachable),
-      ...view.replicaMembers(slot, self, this.#cutOff),
-    ])
+    const usual = view.replicaMembers(slot, self, this.#unreachable)
+    const reached = view.replicaMembers(slot, self, this.#cutOff)
+    const substitutes = usual.length > 0 && reached.length === 0 ? this.#leaving(view, this.#cutOff) : reached
+    const replicas = new Set([...usual, ...substitutes])
     const heard = assignedReplicas.filter(({ isSilent }) => !isSilent)
     const assignment = {
       replicas: this.#sendersTo([...replicas]),
@@ -80,6 +80,11 @@ export class AssignmentCache {
     }
     this.#assignments.set(pattern, assignment)
     return assignment
+  }
+
+  /** The last choice for a substitute. A failover fetches its writes as long as it runs. */
+  #leaving(view: ClusterView, cutOff: ReadonlySet<string>): string[] {
+    return [...this.#senders.keys()].filter((name) => view.isLeaving(name) && !cutOff.has(name)).slice(0, 1)
   }
 
   #sendersTo(names: readonly string[]): ReplicationSender[] {

@@ -59,6 +59,8 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [1201710, 'the check dated a partition from an earlier reset, before the end of the only replica'],
   [1210147, 'the check counted a member for a majority that Kubernetes had scaled down behind a partition'],
   [1220462, 'the check asked for copies of unconfirmed writes of a member that had crashed in a minority'],
+  [1224115, 'a flush added its margin to that of an invalidation, and deleted a later write of the other side'],
+  [1224516, 'a silent replica got no substitute, because the only other member was leaving'],
 ])
 
 /** One test for each seed. */
