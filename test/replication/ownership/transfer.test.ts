@@ -13,7 +13,6 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { Role } from '../../../src/replication/core/slot-table.ts'
-import { TRANSFER_BATCH_SLOTS } from '../../../src/replication/options.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
@@ -292,16 +291,27 @@ test('a leaving member transfers all slots to its replica, with a short pause an
   assert.ok(scene.a.transfer.longestPauseMs <= 2 * TICK_MS + 5, `${scene.a.transfer.longestPauseMs} ms`)
 })
 
-test('many slots move in batches that double up to their limit', () => {
-  const scene = new Scene().owning(Array.from({ length: 3 * TRANSFER_BATCH_SLOTS }, (_, slot) => slot))
-  scene.leave()
+/** The numbers of slots that the target has, one after the other, while 512 slots move to it. */
+function stepsOfTransfer(scene: Scene): number[] {
+  scene.owning(Array.from({ length: 512 }, (_, slot) => slot)).leave()
   const taken = new Set<number>()
   for (let ms = 0; ms < 1500; ms++) {
     scene.clock.advance(1)
     taken.add(scene.b.table.primaries)
   }
-  assert.equal([...taken], [0, 16, 48, 112, 240, 496, 752, 768])
+  return [...taken]
+}
+
+test('many slots move in batches that double up to their limit', () => {
+  const scene = new Scene()
+  assert.equal(stepsOfTransfer(scene), [0, 16, 48, 112, 240, 368, 496, 512])
   assert.is(scene.b.table.primariesByTerm().size, 1, 'the batches share their term')
+})
+
+test('a member that is out of time moves larger batches', () => {
+  const scene = new Scene()
+  scene.a.transfer.hurry()
+  assert.equal(stepsOfTransfer(scene), [0, 16, 48, 112, 240, 496, 512])
 })
 
 test('the target is importing until it reads the transfer record or the offer expires', () => {
