@@ -143,12 +143,15 @@ export class ClusterCommands implements Cluster {
       return
     }
     this.#askClocks(prefix, done, (clocks, unreached) => {
-      // The margin puts versions ahead of the clock. That is only accepted if a member may be
-      // writing that has not got the rule.
-      const { ms, counter } = unreached.length > 0 ? withMargin(clocks) : clocks.latest
-      const rule = { scope: 'prefix', prefix, ms, counter } as const
-      this.#context.ownership.invalidate(rule)
-      this.#tellOthers(INVALIDATE, rule, unreached, done)
+      const invalidateUpTo = ({ ms, counter }: Stamp): void => {
+        const rule = { scope: 'prefix', prefix, ms, counter } as const
+        this.#context.ownership.invalidate(rule)
+        this.#tellOthers(INVALIDATE, rule, unreached, done)
+      }
+      // The margin covers the unknown clocks. A rule in the future would put all new versions ahead
+      // of later writes on the other side, so it waits until the margin has passed.
+      if (unreached.length === 0) invalidateUpTo(clocks.latest)
+      else this.#context.clock.after(FLUSH_MARGIN_MS, () => invalidateUpTo(withMargin(clocks)))
     })
   }
 

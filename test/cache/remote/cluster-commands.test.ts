@@ -361,6 +361,23 @@ test('the margin of a flush counts from the fastest clock, and not from an earli
   }
 })
 
+test('an invalidation that misses a member waits for its margin, so that no version is ahead of the clock', () => {
+  const cluster = new CacheCluster()
+  const { hybrid, store } = cluster.member('a')
+  cluster.network.failing.set(`b ${CLOCK.kind}`, 'lost')
+  const beganMs = hybrid.stampMs()
+  let leadMs = Number.NaN
+  const result = cluster.wait<FlushResult | null>((done) =>
+    cluster.cache('a').invalidate(Buffer.from('k'), (error, result) => {
+      leadMs = store.rules.highest.ms - hybrid.stampMs()
+      if (error === null) done(null, result)
+    }),
+  )
+  assert.equal(result, { unreached: ['b'] })
+  assert.ok(store.rules.highest.ms >= beganMs + 200)
+  assert.ok(leadMs <= 0, `${leadMs} ms`)
+})
+
 test('a request for the clock hides the keys of its prefix, unless it is late', () => {
   const cluster = new CacheCluster()
   const [calls, { name, hybrid }] = [new MemberCalls(cluster.member('a')), cluster.member('b')]
