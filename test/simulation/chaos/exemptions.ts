@@ -5,6 +5,7 @@
  * missed if all changes are planned.
  */
 import { AckMode } from '../../../src/cache/operation.ts'
+import { MAX_LEAD_MS } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
@@ -16,6 +17,7 @@ import type { End, Span, Timeline } from './timeline.ts'
 
 export const EXEMPTIONS = {
   divided: 'While a slot is divided, each side serves its own copy, until the copies are merged.',
+  repeated: 'A repeated `SET` or `DELETE` can take effect once on each side.',
   'two sides': 'If both sides have changed the same value, the changes of one side are lost.',
   'left alone':
     'If a partition begins before a lost copy is replaced, that includes the changes that only one side has.',
@@ -24,7 +26,6 @@ export const EXEMPTIONS = {
     'A value that a member without a current copy builds from a missing key loses against any entry or tombstone.',
   'close writes':
     'Writes on two sides are unordered if they are closer in time than the clocks of their members differ.',
-  margin: 'An invalidation during a partition adds up to 200 ms to that.',
   'last moments': 'A crash can undo the writes of its last moments that no replica has confirmed.',
   'broken link': 'With three or more members, one broken link and one crash undo at most 3 s of such writes.',
   'only copy': 'After further faults, or with two members, a crash undoes the writes that only this member had.',
@@ -120,15 +121,11 @@ export class Exemptions {
     return !this.#plan.strict.flawless && this.#use(isLost ? 'only copy' : null)
   }
 
-  /**
-   * Whether a write that ended `gapMs` before `later` was sent may count as the newer one.
-   * `followsRule`: its version may have the margin of an invalidation.
-   */
-  ofOrder(key: string, gapMs: number, later: Span, followsRule: boolean = false): boolean {
+  /** Whether a write that ended `gapMs` before `later` was sent may count as the newer one. */
+  ofOrder(key: string, gapMs: number, later: Span): boolean {
     const both = { fromMs: later.fromMs - gapMs, toMs: later.toMs }
     if (!this.#timeline.isDivided(slotOf(Buffer.from(key)), both)) return false
-    const beyondMs = gapMs - this.#timeline.clockDifferenceMs('stamps', both) - ROUNDING_MS
-    return this.#use(beyondMs <= 0 ? 'close writes' : followsRule && beyondMs <= FLUSH_MARGIN_MS ? 'margin' : null)
+    return this.#use(gapMs <= this.#timeline.clockDifferenceMs('stamps', both) + ROUNDING_MS ? 'close writes' : null)
   }
 
   /** Whether a time to live that ran during the span may be wrong by `byMs`. */
@@ -142,7 +139,8 @@ export class Exemptions {
   /** Whether a repeated write went to a primary that could not know of its first execution. */
   ofSecondExecution(slot: number, first: Write, second: Write): boolean {
     const isDivided = this.#timeline.isDivided(slot, { fromMs: second.atMs, toMs: second.atMs })
-    return this.#use(first.instance !== second.instance && isDivided ? 'divided' : null)
+    const hasSeenLater = second.found !== null && second.found.atMs > first.atMs
+    return this.#use(first.instance !== second.instance && isDivided && !hasSeenLater ? 'repeated' : null)
   }
 
   /** Whether a crash may have undone a deletion before a repeated write found no trace of it. */
@@ -220,8 +218,11 @@ export class Exemptions {
     if (!isReplaced && this.#hasOneWriter(history.slot, change, seen) && this.#timeline.keptAllButOne(since))
       return rival.atMs < change.atMs ? this.#close(rival.write as Write, change) : null
     // A change that is in flight when a partition begins reaches only one side.
-    if (this.#timeline.isDivided(history.slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }))
-      return 'two sides'
+    const isDivided = this.#timeline.isDivided(history.slot, {
+      fromMs: change.atMs,
+      toMs: change.atMs + LAST_MOMENTS_MS,
+    })
+    if (isDivided && !mustWin(change, changes.among(rival.lineage & ~change.accounts))) return 'two sides'
     if (this.#wasLeftAlone(history, change, rival)) return 'left alone'
     const [unseen] = changes.among(rival.lineage & ~change.accounts)
     if (unseen === undefined || !this.#plan.disks) return null
@@ -262,7 +263,11 @@ export class Exemptions {
   /** An earlier write has a version that the clock of the later one had not reached. */
   #close(earlier: Write, { request, write }: Change): Exemption | null {
     if (write === null || write.instance === earlier.instance) return null
-    return earlier.version.ms + ROUNDING_MS >= request.fromMs + write.clockMs ? 'close writes' : null
+    if (earlier.version.ms + ROUNDING_MS < request.fromMs + write.clockMs) return null
+    // A version can follow a stamp of the fastest clock.
+    const span = { fromMs: earlier.atMs - MAX_LEAD_MS, toMs: write.atMs }
+    const differenceMs = this.#timeline.clockDifferenceMs('stamps', span)
+    return request.fromMs - earlier.atMs <= differenceMs + ROUNDING_MS ? 'close writes' : null
   }
 
   /** The primary has ended soon after the change. */
@@ -407,6 +412,13 @@ export class Exemptions {
       ({ atMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && atMs <= toMs && soleCopies.has(slot),
     )
   }
+}
+
+/** Whether the majority has made a change, and a minority has derived all its rivals. */
+function mustWin({ write }: Change, rivals: readonly Change[]): boolean {
+  const isOfMinority = ({ write, request }: Change): boolean =>
+    write?.isInMinority === true && request.command.effect === 'derive'
+  return write?.term?.hasQuorum === true && write.isInMajority && rivals.length > 0 && rivals.every(isOfMinority)
 }
 
 /** Whether a member built the value from a missing key although it could not know that. */

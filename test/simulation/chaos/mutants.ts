@@ -262,6 +262,18 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 186,
   },
+  'unmet-members-not-counted': {
+    consequence: 'members that have met only each other take themselves for the majority',
+    rewrites: [
+      {
+        file: 'placement/view.ts',
+        find: 'new Set([...met, ...(input.expected ?? [])])',
+        replace: 'met',
+      },
+    ],
+    file: 'refuse.test.ts',
+    test: 'two of five expected members refuse writes',
+  },
   'slots-not-locked': {
     consequence: 'transactions over several slots see parts of each other, and lose updates',
     rewrites: [{ file: 'cache/locks/slot-locks.ts', find: 'ownership.lockSlots(slots)', replace: '' }],

@@ -217,10 +217,11 @@ export class OwnershipWatch {
     }
     const unmet = instance.node.internals.membership.member(other.instance.name) === undefined
     const young = clock.now() - watched.startedMs < START_WAIT_MS
-    // The member may have learned the term and replaced it in one event.
-    const isTold = [...watched.met].some(
-      (met) => met !== instance && (this.#watched.get(met)?.known[slot] ?? null) !== null,
-    )
+    // The member may have learned the term of an owner that is gone, and replaced it in one event.
+    const isTold = [...watched.met].some((met) => {
+      const term = met === instance ? null : (this.#watched.get(met)?.known[slot] ?? null)
+      return term !== null && !this.#isOwn(other.instance, term) && !this.#knowsAlive(instance, term)
+    })
     if (before === null && !isTold && unmet && young) {
       const cut =
         this.#faults.isCut(instance.name, other.instance.name) || this.#faults.isCut(other.instance.name, instance.name)

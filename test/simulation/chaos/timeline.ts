@@ -192,6 +192,10 @@ export class Timeline {
     return this.#cluster.clock.now() - sinceMs >= MINORITY_MS && !this.#reachesHalf(instance)
   }
 
+  isInMajority(instance: Instance): boolean {
+    return 2 * this.#faults.sideOf(instance).length > this.#cluster.instances.size
+  }
+
   /** The faults of the network and the pauses that had effects during the span. */
   disturbances(span: Span): Disturbance[] {
     return this.#faults.disturbances.filter(({ fromMs, toMs }) =>

@@ -60,6 +60,8 @@ export interface Write {
   readonly clockMs: number
   /** The primary had been in a minority for some seconds. */
   readonly isInMinority: boolean
+  /** The primary could reach more than half of the running members. */
+  readonly isInMajority: boolean
   /** The primary has found no value, and could not be sure that the key was missing. */
   readonly isGuess: boolean
 }
@@ -169,6 +171,7 @@ export class History {
           foundNothing: stored === null,
           clockMs: instance.node.cache.nowMs + instance.node.cache.stampLeadMs - nowMs,
           isInMinority: this.#timeline.isInMinority(instance),
+          isInMajority: this.#timeline.isInMajority(instance),
           isGuess,
         })
       return result

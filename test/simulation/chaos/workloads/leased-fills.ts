@@ -76,8 +76,6 @@ export class LeasedFills {
   readonly #rows = new Map<number, Row>()
   /** Computations that have ended. The next free client stores their values. */
   readonly #computed: (() => void)[] = []
-  /** When prefixes and tags were invalidated. */
-  readonly #invalidatedMs: number[] = []
 
   constructor(cluster: Cluster, plan: Plan, parts: LeasedFillsParts) {
     this.#cluster = cluster
@@ -178,7 +176,6 @@ export class LeasedFills {
     row.changes.push(change)
     const name = Buffer.from(row.key)
     const by = ['key', 'prefix', 'tag'][Math.floor(3 * this.#random.next())]
-    if (by !== 'key') this.#invalidatedMs.push(change.fromMs)
     this.#loop.ask<boolean>(
       ({ node }, respond) => {
         const knowsAll = node.internals.replication.otherMembers().length + 1 === instances.size
@@ -218,13 +215,12 @@ export class LeasedFills {
     const { exemptions } = this.#parts
     const lease = row.leases.findLast(({ version }) => version === Number(value))
     const leasedMs = lease?.toMs ?? 0
-    const followsRule = (): boolean => this.#invalidatedMs.some((ms) => ms <= leasedMs && leasedMs <= ms + MARGIN_MS)
     for (const change of row.changes) {
       if (!change.isConfirmed || change.version <= Number(value) || change.toMs >= seen.fromMs) continue
       this.#parts.verdict.brokenUnless(
         () =>
           exemptions.ofReplacement(row.key, change, seen) ||
-          exemptions.ofOrder(row.key, change.fromMs - leasedMs, change, followsRule()),
+          exemptions.ofOrder(row.key, change.fromMs - leasedMs, change),
         'fills are current',
         `${row.key} has version ${value} of its record after change ${change.version} of ${seconds(change.fromMs)} s`,
       )
