@@ -31,13 +31,17 @@ export class Counters {
   timedOutTotal = 0
 
   count(code: Op): void {
-    if (code === Op.Get) this.getsTotal++
+    if (isRead(code)) this.getsTotal++
     else if (code === Op.Set) this.setsTotal++
     else if (code === Op.Delete) this.deletesTotal++
     else this.otherOperationsTotal++
   }
 
   countHit(code: Op, outcome: Outcome | null): void {
-    if (code === Op.Get && outcome?.existed) this.hitsTotal++
+    if (isRead(code) && outcome?.existed) this.hitsTotal++
   }
+}
+
+function isRead(code: Op): boolean {
+  return code === Op.Get || code === Op.ReadCollection
 }

@@ -116,4 +116,13 @@ test('MSET writes nothing if its last pair is invalid, and reports a full store'
   assert.match(await client.readTo('\r\n'), /^-OOM /)
 })
 
+test('reads of collections count as reads, and as hits if the key exists, here or at another member', async () => {
+  const { cluster, cache } = twoMembers(1)
+  const client = await (await start({ cache })).client()
+  for (const key of ['key0', 'key1'])
+    client.send(bulks('HLEN', key) + bulks('HSET', key, 'field', 'value') + bulks('HLEN', key))
+  await client.expect(':0\r\n:1\r\n:1\r\n'.repeat(2))
+  assert.equal(countsOf(cluster), [0, 4, 2])
+})
+
 test.run()
