@@ -23,7 +23,7 @@ import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
-import { isReversedLeaf, LEAF_UNITS } from './leaves.ts'
+import { isReversedLeaf, LEAF_REFERENCES, LEAF_UNITS } from './leaves.ts'
 import { SlotCounts } from './slot-counts.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
 import { leavesFor, SortedIndex } from './sorted-index.ts'
@@ -128,7 +128,8 @@ export class Indexes {
   /** Memory of an entry including its part of the indexes. O(1). */
   bytesOf(address: number): number {
     const inTable = this.tables.bytesOfPair(this.slotOfEntry(address), this.#hashOfEntry(address))
-    const inOrders = (this.forward.bytes + this.backward.bytes) / this.entries
+    // The first few entries are not charged for the empty rest of their leaves.
+    const inOrders = (this.forward.bytes + this.backward.bytes) / Math.max(this.entries, LEAF_REFERENCES)
     return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + inOrders)
   }
 

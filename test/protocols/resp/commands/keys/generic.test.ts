@@ -83,7 +83,7 @@ test('MEMORY USAGE grows with the value and takes SAMPLES as Redis does', () => 
   const speaker = new Speaker()
   speaker.say('MSET', 'small', 'x', 'large', 'x'.repeat(10_000))
   const bytes = (key: string): number => Number(speaker.say('MEMORY', 'USAGE', key, 'SAMPLES', 0).slice(1))
-  assert.ok(bytes('small') > 0)
+  assert.ok(bytes('small') > 0 && bytes('small') < 200, `${bytes('small')} bytes`)
   assert.ok(bytes('large') > bytes('small') + 9000)
   assert.is(speaker.say('MEMORY', 'USAGE', 'none'), '$-1\r\n')
   assert.is(speaker.say('MEMORY', 'USAGE', 'small', 'SAMPLES', '-1'), '-ERR syntax error\r\n')
