@@ -175,6 +175,7 @@ export class UserCache {
 
   async explain(key: Buffer): Promise<KeyExplanation> {
     if (!this.user.mayRead(key)) throw this.#refuse(key, 0, key.length)
+    if (this.#timing !== null) this.firstKey ??= key
     return promised((done) => explainKey(this.#barrier.cache(this.#cache), this.database, key, done))
   }
 
