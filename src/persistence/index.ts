@@ -86,7 +86,7 @@ export class Persistence {
 }
 
 function reportLosses({ damaged, hadGap, kept, evicted }: Recovered, logger: Logger): void {
-  for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'a damaged part of the data was skipped')
+  for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'skipped data that was cut off or damaged')
   if (hadGap) logger.error({}, 'changes are missing on disk: the entries before them may be outdated and were left out')
   if (kept.size > 0) logger.warn({ files: [...kept] }, `files that were not loaded completely get the ending ${KEPT}`)
   if (evicted > 0) logger.warn({ evicted }, 'entries on disk did not fit into maxMemoryBytes, and were evicted')

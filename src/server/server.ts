@@ -265,7 +265,8 @@ export class Server {
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
     await new Promise<void>((resolve) => this.#node.stop(LEAVE_MS, resolve))
     await this.#close()
-    this.#logger.info({ all }, all ? 'stopped: all slots transferred' : 'stopped: some slots could not be transferred')
+    if (all) this.#logger.info({ all }, 'stopped: all slots transferred')
+    else this.#logger.warn({ all }, 'stopped: some slots could not be transferred')
     return all
   }
 
