@@ -296,7 +296,11 @@ export class Exemptions {
       (changes.of(write).accounts & change.bit) !== 0n ||
       (write.content === null && isDeletion(change) && isAsGood(write))
     for (const { end, ended, others } of history.holders) {
-      if (end.atMs < change.atMs || end.atMs > seen.toMs || others.some(keeps)) continue
+      // A former replica can have a tombstone from before the value that the current one has.
+      const isReplaced = (write: Write): boolean =>
+        write.atMs < change.atMs && others.some(({ atMs }) => atMs > write.atMs)
+      const hasCopy = others.some((write) => keeps(write) && !isReplaced(write))
+      if (end.atMs < change.atMs || end.atMs > seen.toMs || hasCopy) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
       if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
       // In a blackout, the volumes keep the copies.

@@ -61,6 +61,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [1220462, 'the check asked for copies of unconfirmed writes of a member that had crashed in a minority'],
   [1224115, 'a flush added its margin to that of an invalidation, and deleted a later write of the other side'],
   [1224516, 'a silent replica got no substitute, because the only other member was leaving'],
+  [2103423, 'the checker took an outdated tombstone of a former replica for a copy of a later deletion'],
 ])
 
 /** One test for each seed. */
