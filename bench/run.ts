@@ -5,8 +5,8 @@
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
- * latency, cluster, failover, stop, patience and unsharded.
- * `--traces FOLDER` has further traces for `misses`.
+ * latency, cluster, failover, stop, patience, unsharded, deployments and kubernetes.
+ * `--traces FOLDER` has further traces for `misses`. `--report FILE` is the input of `kubernetes`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -17,8 +17,10 @@ import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCluster, measureFailovers, measurePatience, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
+import { measureDeployments } from './deployments.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
+import { kubernetesSections } from './kubernetes.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import { MAX_MEMORY_MIB, measureLongestWait } from './longest-wait.ts'
@@ -72,6 +74,14 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     const valkey = installed.has('valkey-server') ? [{ ...valkeyServer(), dialect: REDIS }] : []
     const memcache = installed.has('memcached') ? [{ ...memcached(), dialect: MEMCACHED }] : []
     return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...valkey, ...memcache], notes)
+  },
+
+  async deployments(plan) {
+    return has('valkey-server') && has('memcached') ? measureDeployments(plan) : null
+  },
+
+  async kubernetes() {
+    return options.report === undefined ? null : kubernetesSections(options.report)
   },
 
   store: measureStore,
@@ -136,6 +146,8 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
+  'bench deployments': { page: MAIN_PAGE, names: ['deployments'] },
+  'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
   'bench latency': { page: MAIN_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
@@ -156,6 +168,7 @@ const { values: options } = parseArgs({
   options: {
     rounds: { type: 'string' },
     only: { type: 'string' },
+    report: { type: 'string' },
     traces: { type: 'string' },
     quick: { type: 'boolean', default: false },
   },
@@ -195,22 +208,26 @@ async function run(): Promise<void> {
       const file = new URL(`../${page}`, import.meta.url)
       const texts = measured.map(sectionText)
       for (const { chart } of measured) if (chart !== undefined) writeFileSync(new URL(chart.file, file), chart.svg)
-      writeFileSync(file, withReport(readFileSync(file, 'utf8'), part, [circumstances(part), ...texts].join('\n\n')))
+      const old = readFileSync(file, 'utf8')
+      writeFileSync(file, withReport(old, part, [circumstances(part, names, old), ...texts].join('\n\n')))
       console.error(`${page}, ${part}: written`)
     }
   }
 }
 
-/** Describes the command, the date and the machine. */
-function circumstances(part: string): string {
+/** Describes the command. Also the date and the machine, unless the page begins with the same. */
+function circumstances(part: string, names: readonly string[], page: string): string {
   const flags = [
     ...(options.rounds === undefined ? [] : [`--rounds ${plan.rounds}`]),
-    ...(options.only === undefined ? [] : [`--only ${options.only}`]),
+    `--only ${names.join(',')}`,
     ...(options.traces === undefined ? [] : ['--traces FOLDER']),
+    ...(part === 'bench kubernetes' ? ['--report FILE'] : []),
   ]
-  const command = ['npm run bench', ...(flags.length === 0 ? [] : ['--', ...flags])].join(' ')
-  const when = `\`${command}\`, ${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
-  if (part === 'bench misses' || part === 'bench memory')
+  const where = `${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
+  const [introduction = ''] = page.replaceAll('\n', ' ').split('<!--')
+  const when = `\`npm run bench -- ${flags.join(' ')}\`${introduction.includes(where) ? '' : `, ${where}`}`
+  if (part === 'bench kubernetes') return wrapped(`${when}.`)
+  if (['bench misses', 'bench memory', 'bench deployments'].includes(part))
     return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
   if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
   return wrapped(

@@ -21,8 +21,10 @@ const MAX_MEMORY_MIB = 4096
 type Flags = Readonly<Record<string, string | number>>
 type MemberPorts = [http: number, resp: number, admin: number]
 
-/** `client` selects the measured protocol. The other protocol servers also listen. */
-/** `isPersistent`: with a data directory. */
+/**
+ * `client` selects the measured protocol. The other protocol servers also listen.
+ * `isPersistent`: with a data directory.
+ */
 export function jackdaw(
   client: 'resp' | 'http',
   maxMemoryMib: number = MAX_MEMORY_MIB,
@@ -114,7 +116,11 @@ function startMember(
 }
 
 /** With a limit, Valkey evicts like Jackdaw. */
-export function valkeyServer(maxMemoryMib: number = 0, isPersistent: boolean = false): Subject {
+export function valkeyServer(
+  maxMemoryMib: number = 0,
+  isPersistent: boolean = false,
+  flags: readonly string[] = [],
+): Subject {
   return {
     name: isPersistent ? 'valkey-server, on disk' : 'valkey-server',
     async start() {
@@ -137,11 +143,17 @@ export function valkeyServer(maxMemoryMib: number = 0, isPersistent: boolean = f
           `${maxMemoryMib}mb`,
           '--maxmemory-policy',
           'allkeys-lru',
+          ...flags,
         ],
         port,
       })
     },
   }
+}
+
+export async function replicatedValkey(): Promise<[primary: ServerProcess, replica: ServerProcess]> {
+  const primary = await valkeyServer(0, false, ['--repl-diskless-sync-delay', '0']).start()
+  return [primary, await valkeyServer(0, false, ['--replicaof', HOST, String(primary.port)]).start()]
 }
 
 export function memcached(): Subject {

@@ -14,15 +14,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ClusterReport } from '../src/cache/cache.ts'
 import { randomBelow, SeededRandom } from '../src/lib/random.ts'
 import { slotOf } from '../src/model/slot.ts'
-import { runProgram } from './children.ts'
 import { type Command, runPipelines } from './cluster/pipelines.ts'
 import { HTTP_VALUE, post } from './http.ts'
 import { redisBenchmark, wrk } from './load.ts'
-import { BOTH_CORES, HOST, programPath, SERVER_CORE } from './machine.ts'
+import { BOTH_CORES, HOST, SERVER_CORE } from './machine.ts'
 import { ratioText, type Section } from './report.ts'
 import { median, type Plan, spreadOf } from './rounds.ts'
 import type { ServerProcess, Subject } from './server-process.ts'
-import { jackdawMembers, valkeyServer } from './servers.ts'
+import { jackdawMembers, replicatedValkey } from './servers.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
 const CONNECTIONS = 48
@@ -108,7 +107,8 @@ export async function measureMembers(
     const [http, get] = [httpLoad(), respLoad('GET')]
     const one = groupOf('one member', await jackdawMembers(1, {}))
     const rival = go && groupOf(go.name, [await go.start()])
-    const valkey = hasValkey ? await replicatedValkey(groupOf) : null
+    const pair = hasValkey ? await replicatedValkey() : null
+    const valkey = pair && { ...groupOf('valkey-server with a replica', pair), asked: pair.slice(0, 1) }
     for (const group of [one, rival]) if (group !== null) await fill(group)
     if (valkey !== null) await fillOverResp(valkey)
     const compareWithOne = async (what: string, load: Load, three: Group): Promise<void> => {
@@ -188,15 +188,6 @@ async function idleShareOf(group: Group, { quick }: Plan): Promise<number> {
   const before = cpuMicrosOf(group)
   await pause(ms)
   return (cpuMicrosOf(group) - before) / group.servers.length / ms / 1000
-}
-
-/** Only the primary gets connections. */
-async function replicatedValkey(groupOf: (name: string, servers: readonly ServerProcess[]) => Group): Promise<Group> {
-  const [primary, replica] = [await valkeyServer().start(), await valkeyServer().start()]
-  const group = groupOf('valkey-server with a replica', [primary, replica])
-  const words = ['-h', HOST, '-p', String(replica.port), '-n', '1', 'replicaof', HOST, String(primary.port)]
-  await runProgram(programPath('redis-benchmark'), words, SETTLE_MS)
-  return { ...group, asked: [primary] }
 }
 
 async function fill({ servers: [first] }: Group): Promise<void> {

@@ -22,6 +22,8 @@ export interface PipelinePlan {
   readonly keys: readonly string[]
   readonly value: string
   readonly requests: number
+  /** Uses the meta commands of memcached instead of RESP. */
+  readonly isMemcached?: boolean
 }
 
 const SILENCE_MS = 30_000
@@ -29,16 +31,10 @@ const SILENCE_MS = 30_000
 /** Returns the requests per second. Rejects if a response is wrong or missing. */
 export async function runPipelines(plan: PipelinePlan): Promise<number> {
   const { address, port = RESP_PORT, connections, depth, command, keys, value, requests } = plan
-  const replyBytes = command === 'SET' ? '+OK\r\n'.length : `$${value.length}\r\n${value}\r\n`.length
+  const { request, reply } = (plan.isMemcached ? metaCommand : respCommand)(command, value)
   const batches: Buffer[] = []
   for (let at = 0; at + depth <= keys.length; at += depth)
-    batches.push(
-      Buffer.concat(
-        keys
-          .slice(at, at + depth)
-          .map((key) => encodeCommand(command === 'SET' ? [command, key, value] : [command, key])),
-      ),
-    )
+    batches.push(Buffer.concat(keys.slice(at, at + depth).map(request)))
   const sockets = await Promise.all(
     Array.from({ length: connections }, async () => {
       const socket = connect({ host: address, port, noDelay: true })
@@ -52,11 +48,28 @@ export async function runPipelines(plan: PipelinePlan): Promise<number> {
   const next = (): Buffer | undefined => (sent < due ? batches[sent++ % batches.length] : undefined)
   const startedMs = performance.now()
   try {
-    await Promise.all(sockets.map((socket) => runOne(socket, depth * replyBytes, next)))
+    await Promise.all(sockets.map((socket) => runOne(socket, depth * reply.length, next)))
   } finally {
     for (const socket of sockets) socket.destroy()
   }
   return requests / ((performance.now() - startedMs) / 1_000)
+}
+
+interface Encoding {
+  readonly request: (key: string) => Buffer
+  readonly reply: string
+}
+
+function respCommand(command: Command, value: string): Encoding {
+  return command === 'SET'
+    ? { request: (key) => encodeCommand([command, key, value]), reply: '+OK\r\n' }
+    : { request: (key) => encodeCommand([command, key]), reply: `$${value.length}\r\n${value}\r\n` }
+}
+
+function metaCommand(command: Command, value: string): Encoding {
+  return command === 'SET'
+    ? { request: (key) => Buffer.from(`ms ${key} ${value.length}\r\n${value}\r\n`), reply: 'HD\r\n' }
+    : { request: (key) => Buffer.from(`mg ${key} v\r\n`), reply: `VA ${value.length}\r\n${value}\r\n` }
 }
 
 /** Sends pipelines until `next` returns undefined. */

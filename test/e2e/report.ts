@@ -2,14 +2,29 @@
 import { writeFileSync } from 'node:fs'
 import type { LoadResult } from './fortio.ts'
 
+interface ScenarioResult {
+  readonly name: string
+  readonly seconds: number
+  readonly error: string | null
+  readonly notes: readonly string[]
+}
+
+/** The content of the JSON file. */
+export interface Results {
+  readonly loads: LoadResult[]
+  readonly scenarios: ScenarioResult[]
+  readonly leftOut: { readonly name: string; readonly reason: string }[]
+}
+
 export class Report {
-  readonly #loads: LoadResult[] = []
-  readonly #notes: { readonly what: string; readonly value: number | string }[] = []
-  readonly #leftOut: { readonly name: string; readonly reason: string }[] = []
-  readonly #scenarios: { readonly name: string; readonly seconds: number; readonly error: string | null }[] = []
+  readonly #loads: Results['loads'] = []
+  readonly #scenarios: Results['scenarios'] = []
+  readonly #leftOut: Results['leftOut'] = []
+  /** Of the running scenario. */
+  readonly #notes: string[] = []
 
   note(what: string, value: number | string): void {
-    this.#notes.push({ what, value })
+    this.#notes.push(`${what}: ${value}`)
     console.log(`      ${what}: ${value}`)
   }
 
@@ -18,7 +33,7 @@ export class Report {
   }
 
   scenario(name: string, seconds: number, error: string | null): void {
-    this.#scenarios.push({ name, seconds, error })
+    this.#scenarios.push({ name, seconds, error, notes: this.#notes.splice(0) })
   }
 
   /** Records a scenario, or a part of one, that did not run. */
@@ -35,7 +50,7 @@ export class Report {
   }
 
   #printFigures(): void {
-    for (const { what, value } of this.#notes) console.log(`${what}: ${value}`)
+    for (const note of this.#scenarios.flatMap(({ notes }) => notes)) console.log(note)
     if (this.#loads.length === 0) return
     console.log(row(['run', 'calls', 'failures', 'avg ms', 'p50 ms', 'p90 ms', 'p99 ms', 'p99.9 ms', 'max ms']))
     for (const { name, calls, failures, avgMs, p50Ms, p90Ms, p99Ms, p999Ms, maxMs } of this.#loads) {
@@ -44,10 +59,8 @@ export class Report {
   }
 
   write(path: string): void {
-    writeFileSync(
-      path,
-      `${JSON.stringify({ loads: this.#loads, notes: this.#notes, scenarios: this.#scenarios, leftOut: this.#leftOut }, null, 2)}\n`,
-    )
+    const results: Results = { loads: this.#loads, scenarios: this.#scenarios, leftOut: this.#leftOut }
+    writeFileSync(path, `${JSON.stringify(results, null, 2)}\n`)
   }
 }
 
