@@ -7,7 +7,7 @@
 import { AckMode } from '../../../src/cache/operation.ts'
 import { MAX_LEAD_MS } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
-import { compareVersions } from '../../../src/model/version.ts'
+import { compareStamps, compareVersions } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import { HOLD_CHECKPOINT_MS, REVIEW_MS, VERSION_LAG_MS } from '../../../src/replication/options.ts'
 import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
@@ -253,7 +253,9 @@ export class Exemptions {
   #beatsReplacement({ history, change }: Lack, rival: Change): Exemption | null {
     const [own, other] = [change.write, rival.base.write as Write]
     if (own === null || isGuessed(rival) || own.instance === other.instance) return null
-    if (compareVersions(other.version, own.version) < 0) return null
+    // A creation stamp has no writer. If two are equal, the value that was changed since wins.
+    const compare = rival === rival.base ? compareVersions : compareStamps
+    if (compare(other.version, own.version) < 0) return null
     const both = { fromMs: Math.min(own.atMs, other.atMs), toMs: Math.max(own.atMs, other.atMs) }
     if (!this.#timeline.isDivided(history.slot, both) && !(this.#plan.disks && this.#timeline.lackedCopies(both)))
       return null

@@ -62,6 +62,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [1224115, 'a flush added its margin to that of an invalidation, and deleted a later write of the other side'],
   [1224516, 'a silent replica got no substitute, because the only other member was leaving'],
   [2103423, 'the checker took an outdated tombstone of a former replica for a copy of a later deletion'],
+  [2107802, 'the checker ordered two concurrent SETs with the same stamp by their writers, although one was changed'],
 ])
 
 /** One test for each seed. */
