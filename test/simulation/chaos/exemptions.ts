@@ -214,7 +214,10 @@ export class Exemptions {
       return 'guessed'
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
-    const since = { fromMs: Math.min(rival.atMs, change.atMs), toMs: seen.toMs }
+    const [unseen] = changes.among(rival.lineage & ~change.accounts)
+    // With volumes, the rival may continue a write that has returned, so the faults since then count.
+    const rivalMs = (this.#plan.disks ? (unseen ?? rival) : rival).atMs
+    const since = { fromMs: Math.min(rivalMs, change.atMs), toMs: seen.toMs }
     if (!isReplaced && this.#hasOneWriter(history.slot, change, seen) && this.#timeline.keptAllButOne(since))
       return rival.atMs < change.atMs ? this.#close(rival.write as Write, change) : null
     // A change that is in flight when a partition begins reaches only one side.
@@ -224,7 +227,6 @@ export class Exemptions {
     })
     if (isDivided && !mustWin(change, changes.among(rival.lineage & ~change.accounts))) return 'two sides'
     if (this.#wasLeftAlone(history, change, rival)) return 'left alone'
-    const [unseen] = changes.among(rival.lineage & ~change.accounts)
     if (unseen === undefined || !this.#plan.disks) return null
     return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
   }
