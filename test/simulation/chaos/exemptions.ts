@@ -215,7 +215,7 @@ export class Exemptions {
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
     const [unseen] = changes.among(rival.lineage & ~change.accounts)
-    // With volumes, the rival may continue a write that has returned, so the faults since then count.
+    // The rival may continue a write that has returned with a volume. The faults since then count.
     const rivalMs = (this.#plan.disks ? (unseen ?? rival) : rival).atMs
     const since = { fromMs: Math.min(rivalMs, change.atMs), toMs: seen.toMs }
     if (!isReplaced && this.#hasOneWriter(history.slot, change, seen) && this.#timeline.keptAllButOne(since))
