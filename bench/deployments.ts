@@ -7,7 +7,7 @@ import { type Command, runPipelines } from './cluster/pipelines.ts'
 import { HOST } from './machine.ts'
 import { decimals, type Section } from './report.ts'
 import { type Plan, Samples } from './rounds.ts'
-import type { ServerProcess } from './server-process.ts'
+import { cpuMicrosOf, type ServerProcess } from './server-process.ts'
 import { jackdawMembers, memcached, replicatedValkey, valkeyServer } from './servers.ts'
 
 const CONNECTIONS = 48
@@ -73,9 +73,8 @@ export async function measureDeployments({ rounds, quick }: Plan): Promise<Secti
 }
 
 async function costOf({ servers, asked, isMemcached = false }: Deployment, kind: Kind): Promise<number> {
-  const cpuMicros = (): number => servers.reduce((sum, server) => sum + server.cpuMicros(), 0)
   const share = { ...kind, connections: CONNECTIONS / asked, requests: kind.requests / asked }
-  const before = cpuMicros()
+  const before = cpuMicrosOf(servers)
   await Promise.all(
     servers.slice(0, asked).map(({ port }, i) => {
       // Each server begins elsewhere, so that they do not use a key at the same time.
@@ -84,5 +83,5 @@ async function costOf({ servers, asked, isMemcached = false }: Deployment, kind:
       return runPipelines({ ...share, address: HOST, port, keys, value: VALUE, isMemcached })
     }),
   )
-  return (cpuMicros() - before) / kind.requests
+  return (cpuMicrosOf(servers) - before) / kind.requests
 }

@@ -137,3 +137,8 @@ function listens(port: number): Promise<boolean> {
     socket.on('error', () => resolve(false))
   })
 }
+
+/** The CPU time of all these servers so far, in µs. */
+export function cpuMicrosOf(servers: readonly ServerProcess[]): number {
+  return servers.reduce((sum, server) => sum + server.cpuMicros(), 0)
+}

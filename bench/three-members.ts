@@ -20,7 +20,7 @@ import { redisBenchmark, wrk } from './load.ts'
 import { BOTH_CORES, HOST, SERVER_CORE } from './machine.ts'
 import { ratioText, type Section } from './report.ts'
 import { median, type Plan, spreadOf } from './rounds.ts'
-import type { ServerProcess, Subject } from './server-process.ts'
+import { cpuMicrosOf, type ServerProcess, type Subject } from './server-process.ts'
 import { jackdawMembers, replicatedValkey } from './servers.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
@@ -173,21 +173,17 @@ function inTurn(load: Load, groups: readonly Group[]): Load {
   return each
 }
 
-function cpuMicrosOf({ servers }: Group): number {
-  return servers.reduce((sum, server) => sum + server.cpuMicros(), 0)
-}
-
 async function costOf(group: Group, load: Load, { quick }: Plan): Promise<number> {
-  const before = cpuMicrosOf(group)
+  const before = cpuMicrosOf(group.servers)
   const requests = await load(group, quick ? 1 : SECONDS)
-  return (cpuMicrosOf(group) - before) / requests
+  return (cpuMicrosOf(group.servers) - before) / requests
 }
 
 async function idleShareOf(group: Group, { quick }: Plan): Promise<number> {
   const ms = quick ? IDLE_MS / 5 : IDLE_MS
-  const before = cpuMicrosOf(group)
+  const before = cpuMicrosOf(group.servers)
   await pause(ms)
-  return (cpuMicrosOf(group) - before) / group.servers.length / ms / 1000
+  return (cpuMicrosOf(group.servers) - before) / group.servers.length / ms / 1000
 }
 
 async function fill({ servers: [first] }: Group): Promise<void> {

@@ -214,7 +214,8 @@ export class Exemptions {
       return 'guessed'
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
-    const [unseen] = changes.among(rival.lineage & ~change.accounts)
+    const rivals = changes.among(rival.lineage & ~change.accounts)
+    const [unseen] = rivals
     // The rival may continue a write that has returned with a volume. The faults since then count.
     const rivalMs = (this.#plan.disks ? (unseen ?? rival) : rival).atMs
     const since = { fromMs: Math.min(rivalMs, change.atMs), toMs: seen.toMs }
@@ -225,7 +226,7 @@ export class Exemptions {
       fromMs: change.atMs,
       toMs: change.atMs + LAST_MOMENTS_MS,
     })
-    if (isDivided && !mustWin(change, changes.among(rival.lineage & ~change.accounts))) return 'two sides'
+    if (isDivided && !mustWin(change, rivals)) return 'two sides'
     if (this.#wasLeftAlone(history, change, rival)) return 'left alone'
     if (unseen === undefined || !this.#plan.disks) return null
     return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
