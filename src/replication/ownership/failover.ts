@@ -374,7 +374,7 @@ export class Failover {
   }
 
   #takeOver(round: Round, slots: SlotSet, hasQuorum: boolean): void {
-    const { table, view } = this.#context
+    const { table, view, logger } = this.#context
     const failoverFetch = new Map<string, FetchRequest>()
     const lost = new SlotSet()
     for (const slot of slots) {
@@ -403,11 +403,19 @@ export class Failover {
     for (const slot of slots) table.beginFailover(slot)
     const attempt = this.#attempt
     const quorum = view().quorum()
+    const unlogged = new SlotSet()
     const take = (ready: SlotSet): void => {
-      if (this.#context.isFenced() || attempt !== this.#attempt) return
+      const isCurrent = !this.#context.isFenced() && attempt === this.#attempt
       // The majority may have been lost during the fetch, or a member with a copy may be back.
-      if (view().quorum() === quorum && this.#hasAskedAll(round)) this.#take(round, ready, lost, hasQuorum, take)
-      else this.cancelAll()
+      const mayTake = isCurrent && view().quorum() === quorum && this.#hasAskedAll(round)
+      if (mayTake) unlogged.addAll(this.#take(round, ready, lost, hasQuorum, take))
+      else if (isCurrent) this.cancelAll()
+      if (unlogged.size === 0 || (mayTake && ready.size > MAX_TAKEN_SLOTS)) return
+      logger.info(
+        { slots: unlogged.size, lost: unlogged.copy().retainAll(lost).size, quorum: hasQuorum },
+        'became primary of slots that had none',
+      )
+      unlogged.clear()
     }
     this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
       // For all at once: writes to the first slots may evict entries, and raise these watermarks.
@@ -434,9 +442,12 @@ export class Failover {
     return [...view().present()].every(({ name }) => name === self().name || responses.has(name) || waiting.has(name))
   }
 
-  /** Calls `again` later with the slots beyond one turn, and with those that discard entries. */
-  #take(round: Round, ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): void {
-    const { clock, discards, table, hybrid, members, self, logger } = this.#context
+  /**
+   * Returns the slots that were taken. Calls `again` later with the slots beyond one turn, and with
+   * those that discard entries.
+   */
+  #take(round: Round, ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): SlotSet {
+    const { clock, discards, table, hybrid, members, self } = this.#context
     const slots = ready.first(MAX_TAKEN_SLOTS)
     if (slots.size < ready.size) clock.after(0, () => again(ready.copy().removeAll(slots)))
     let floor: Stamp = ZERO_STAMP
@@ -461,7 +472,7 @@ export class Failover {
       if (lost.has(slot)) lostOfThese.add(slot)
       if (known !== null && compareStamps(known, floor) > 0) floor = known
     }
-    if (taken.size === 0) return
+    if (taken.size === 0) return taken
     this.#parts.lostSlots.lost(lostOfThese, hybrid.stampMs())
     this.#context.checkpoints.beforeTakeover([...taken].filter((slot) => this.#mayLackWrites(round, slot)))
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
@@ -473,12 +484,9 @@ export class Failover {
       table.take(slot, term)
     }
     this.failedOverTotal += taken.size
-    logger.info(
-      { slots: taken.size, lost: lostOfThese.size, quorum: hasQuorum },
-      'became primary of slots that had none',
-    )
     // Now, because the requests that have waited are executed at the end of this turn.
     this.#parts.replicas.ownershipTaken(term, taken)
+    return taken
   }
 }
 

@@ -5,6 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import type { Entry } from '../../../src/model/entry.ts'
 import { encodeEntry } from '../../../src/model/entry-codec.ts'
@@ -51,6 +52,7 @@ class Scene {
   readonly failover: Failover
   readonly failoverFetch: FailoverFetch
   readonly found: string[] = []
+  readonly logged: object[] = []
   view = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['owner'], replicas: 1 })
 
   /**
@@ -78,6 +80,7 @@ class Scene {
       self: () => peer('me'),
       clock: this.clock,
       calls,
+      logger: { ...SILENT, info: (fields) => this.logged.push(fields) },
       table: this.table,
       view: () => this.view,
       members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
@@ -161,6 +164,10 @@ test('many slots are taken over several turns', () => {
   const scene = new Scene()
   const byTerm = [...scene.table.primariesByTerm().values()].map(({ size }) => size)
   assert.equal([Math.max(...byTerm), scene.table.primaries], [MAX_TAKEN_SLOTS, SLOT_COUNT - 1])
+})
+
+test('the slots of all turns are in one line of the log', () => {
+  assert.equal(new Scene().logged, [{ slots: SLOT_COUNT - 1, lost: SLOT_COUNT - 1, quorum: true }])
 })
 
 test('a slow copy delays only the slots that it is needed for', () => {
