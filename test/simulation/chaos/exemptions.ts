@@ -9,7 +9,7 @@ import { MAX_LEAD_MS } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareStamps, compareVersions } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
-import { HOLD_CHECKPOINT_MS, REVIEW_MS, VERSION_LAG_MS } from '../../../src/replication/options.ts'
+import { HOLD_CHECKPOINT_MS, REVIEW_MS, SILENT_MS, VERSION_LAG_MS } from '../../../src/replication/options.ts'
 import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
 import type { KeyHistory, Request, Write } from './history/history.ts'
 import type { Plan } from './plan.ts'
@@ -227,7 +227,7 @@ export class Exemptions {
       toMs: change.atMs + LAST_MOMENTS_MS,
     })
     if (isDivided && !mustWin(change, rivals)) return 'two sides'
-    if (this.#wasLeftAlone(history, change, rival)) return 'left alone'
+    if (rivals.some((one) => this.#wasLeftAlone(history, change, one))) return 'left alone'
     if (unseen === undefined || !this.#plan.disks) return null
     return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
   }
@@ -242,7 +242,10 @@ export class Exemptions {
       .disturbances({ fromMs: dividedMs, toMs: rival.atMs })
       .find(({ kind, toMs }) => kind !== 'reset' && toMs >= dividedMs)
     const cutMs = Math.max(dividedMs, cut?.fromMs ?? 0)
-    const hasEnd = timeline.ends.some(({ atMs }) => atMs >= change.atMs && atMs <= cutMs)
+    // A primary streams to a crashed replica alone until it has noticed the silence.
+    const isUnnoticed = !isConfirmed(change) && change.atMs <= cutMs
+    const fromMs = isUnnoticed ? change.atMs - SILENT_MS : change.atMs
+    const hasEnd = timeline.ends.some(({ atMs, copies }) => copies.has(slot) && atMs >= fromMs && atMs <= cutMs)
     return hasEnd && timeline.lackedCopies({ fromMs: cutMs, toMs: cutMs })
   }
 

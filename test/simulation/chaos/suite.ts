@@ -64,6 +64,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [2103423, 'the checker took an outdated tombstone of a former replica for a copy of a later deletion'],
   [2107802, 'the checker ordered two concurrent SETs with the same stamp by their writers, although one was changed'],
   [2111659, 'the checker excused a write that returned with a volume, but not the next change of its value'],
+  [2114414, 'the checker asked for a change whose only replica had crashed unnoticed, just before a partition'],
 ])
 
 /** One test for each seed. */

@@ -26,6 +26,8 @@ export interface End {
   readonly members: number
   /** The previous end, if the cluster had not recovered from it. Otherwise `-Infinity`. */
   readonly unrecoveredMs: number
+  /** The slots of which the member had a copy. */
+  readonly copies: ReadonlySet<number>
   /** The slots of which no other member had an equal copy. */
   readonly soleCopies: ReadonlySet<number>
 }
@@ -131,9 +133,12 @@ export class Timeline {
     const others = this.othersOf(instance)
     const previousMs = this.ends.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
     const unrecoveredMs = this.#recoveredMs(previousMs) > atMs ? previousMs : Number.NEGATIVE_INFINITY
+    const { store, replication } = instance.node.internals
+    const copies = new Set<number>()
     const soleCopies = new Set<number>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (instance.node.internals.store.slotEntries(slot) === 0) continue
+      if (store.slotEntries(slot) > 0 || replication.isInSync(slot)) copies.add(slot)
+      if (store.slotEntries(slot) === 0) continue
       const digest = digestOf(instance, slot)
       if (others.every((other) => !offersCopies(other) || digestOf(other, slot) !== digest)) soleCopies.add(slot)
     }
@@ -143,6 +148,7 @@ export class Timeline {
       atMs,
       members: others.length + 1,
       unrecoveredMs,
+      copies,
       soleCopies,
     }
     this.ends.push(end)
