@@ -35,7 +35,7 @@ export class Persistence {
 
   /**
    * Reads the data of the folder into the store, and logs all later changes there. Rejects if
-   * another process uses the folder, if its data belongs to another member or release, or if it
+   * another process uses the folder, if its data belongs to another member or format, or if it
    * does not fit into the store.
    */
   static async open(

@@ -173,7 +173,7 @@ export class Recovery {
 
   /**
    * Changes no file. Throws an `Error` if a file cannot be read, if the files belong to another
-   * member or release, or if their entries do not fit into the store.
+   * member or format, or if their entries do not fit into the store.
    */
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
