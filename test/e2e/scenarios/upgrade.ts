@@ -58,15 +58,17 @@ export const upgradedVersion: Scenario = {
     const { settings, note } = context
     if (settings.nextImage === null) return
     const next = imageTag(settings.nextImage)
-    await withRelease(context, NAMESPACE, {}, async (release) => {
+    await withRelease(context, NAMESPACE, { image: settings.releasedImage }, async (release) => {
       const { kube, client } = release
       await writeKeys(client)
+      const releasedLevel = metricOf(await kube.metrics(`${kube.name}-0`), 'jackdaw_feature_level')
+      if (releasedLevel === null) throw new Error('the release reports no feature level')
       const options = { maxKeys: 2_000, listed: null, host: release.host }
       const checked = await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, other version', release.host), async () => {
           await release.upgrade([...next, 'updatePartition=1'])
           await kube.settled(WITHIN_MS / 1000)
-          await requireSteady('the level stays while one pod is not updated', () => allUse(kube, FEATURE_LEVEL))
+          await requireSteady('the level stays while one pod is not updated', () => allUse(kube, releasedLevel))
           await release.rollback()
           note('keys checked after the rollback', await requireKeys(client, 'after the rollback'))
 
