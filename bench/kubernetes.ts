@@ -3,27 +3,32 @@ import { readFileSync } from 'node:fs'
 import type { Results } from '../test/e2e/report.ts'
 import { decimals, type Section } from './report.ts'
 
-export function kubernetesSections(file: string): Section[] {
-  const { loads, scenarios, leftOut } = JSON.parse(readFileSync(file, 'utf8')) as Results
+export function loadSection(file: string): Section {
+  return {
+    title: 'Under the load of fortio',
+    text: 'Requests through the ingress during each event. Response times in ms.',
+    head: ['', 'calls', 'failed', 'p50', 'p99', 'p99.9', 'longest'],
+    rows: read(file).loads.map(({ name, calls, failures, p50Ms, p99Ms, p999Ms, maxMs }) => [
+      name,
+      ...[calls, failures].map((count) => count.toLocaleString('en')),
+      ...[p50Ms, p99Ms, p999Ms, maxMs].map((ms) => decimals(ms, 1)),
+    ]),
+    notes: [],
+  }
+}
+
+export function scenarioSection(file: string): Section {
+  const { scenarios, leftOut } = read(file)
   const passed = scenarios.filter(({ error }) => error === null).length
-  return [
-    {
-      title: 'Under the load of fortio',
-      text: 'Requests through the ingress during each event. Response times in ms.',
-      head: ['', 'calls', 'failed', 'p50', 'p99', 'p99.9', 'longest'],
-      rows: loads.map(({ name, calls, failures, p50Ms, p99Ms, p999Ms, maxMs }) => [
-        name,
-        ...[calls, failures].map((count) => count.toLocaleString('en')),
-        ...[p50Ms, p99Ms, p999Ms, maxMs].map((ms) => decimals(ms, 1)),
-      ]),
-      notes: [],
-    },
-    {
-      title: 'Scenarios',
-      text: `${passed} of ${scenarios.length} scenarios passed.`,
-      head: ['', 'passed', 'measured'],
-      rows: scenarios.map(({ name, error, notes }) => [name, error === null ? 'yes' : '**no**', notes.join('<br>')]),
-      notes: leftOut.map(({ name, reason }) => `Left out: ${name} (${reason}).`),
-    },
-  ]
+  return {
+    title: 'Scenarios',
+    text: `${passed} of ${scenarios.length} scenarios passed.`,
+    head: ['', 'passed', 'measured'],
+    rows: scenarios.map(({ name, error, notes }) => [name, error === null ? 'yes' : '**no**', notes.join('<br>')]),
+    notes: leftOut.map(({ name, reason }) => `Left out: ${name} (${reason}).`),
+  }
+}
+
+function read(file: string): Results {
+  return JSON.parse(readFileSync(file, 'utf8')) as Results
 }

@@ -5,8 +5,8 @@
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
- * latency, cluster, failover, stop, patience, unsharded, deployments and kubernetes.
- * `--traces FOLDER` has further traces for `misses`. `--report FILE` is the input of `kubernetes`.
+ * latency, cluster, failover, stop, patience, unsharded, deployments, kubernetes and scenarios.
+ * `--traces FOLDER` has further traces for `misses`. `--report FILE` is the input of the last two.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -20,7 +20,7 @@ import { measureUnsharded } from './cluster/unsharded.ts'
 import { measureDeployments } from './deployments.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
-import { kubernetesSections } from './kubernetes.ts'
+import { loadSection, scenarioSection } from './kubernetes.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import { MAX_MEMORY_MIB, measureLongestWait } from './longest-wait.ts'
@@ -81,7 +81,11 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
   },
 
   async kubernetes() {
-    return options.report === undefined ? null : kubernetesSections(options.report)
+    return options.report === undefined ? null : loadSection(options.report)
+  },
+
+  async scenarios() {
+    return options.report === undefined ? null : scenarioSection(options.report)
   },
 
   store: measureStore,
@@ -148,6 +152,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
   'bench deployments': { page: MAIN_PAGE, names: ['deployments'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
+  'bench scenarios': { page: 'docs/internals/kubernetes-tests.md', names: ['scenarios'] },
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
   'bench latency': { page: MAIN_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
@@ -217,16 +222,17 @@ async function run(): Promise<void> {
 
 /** Describes the command. Also the date and the machine, unless the page begins with the same. */
 function circumstances(part: string, names: readonly string[], page: string): string {
+  const isFromReport = part === 'bench kubernetes' || part === 'bench scenarios'
   const flags = [
     ...(options.rounds === undefined ? [] : [`--rounds ${plan.rounds}`]),
     `--only ${names.join(',')}`,
     ...(options.traces === undefined ? [] : ['--traces FOLDER']),
-    ...(part === 'bench kubernetes' ? ['--report FILE'] : []),
+    ...(isFromReport ? ['--report FILE'] : []),
   ]
   const where = `${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
   const [introduction = ''] = page.replaceAll('\n', ' ').split('<!--')
   const when = `\`npm run bench -- ${flags.join(' ')}\`${introduction.includes(where) ? '' : `, ${where}`}`
-  if (part === 'bench kubernetes') return wrapped(`${when}.`)
+  if (isFromReport) return wrapped(`${when}.`)
   if (['bench misses', 'bench memory', 'bench deployments'].includes(part))
     return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
   if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
