@@ -2,8 +2,9 @@
  * Members as real processes on separate hosts of a virtual network. They can be killed, suspended
  * and disconnected. All use the default ports on their own addresses.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { promisify } from 'node:util'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import type { Network } from './namespaces.ts'
@@ -148,11 +149,13 @@ export class NetworkedMembers {
       .reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' ') + 1)), 0)
   }
 
-  /** Decommissions the member of a host through another member. */
+  /** Decommissions the member of a host through another member, which allows that only locally. */
   async decommission(host: number, through: number): Promise<void> {
     const url = `http://${this.network.address(through)}:${HTTP_PORT}/register/${this.name(host)}`
-    const answer = await fetch(url, { method: 'DELETE', signal: AbortSignal.timeout(ASK_MS) })
-    if (answer.status !== 202) throw new Error(`DELETE /register: ${answer.status} ${await answer.text()}`)
+    const [command, ...args] = this.network.on(through)
+    await promisify(execFile)(command, [...args, 'curl', '-sSf', '--noproxy', '*', '-X', 'DELETE', url], {
+      timeout: PATIENCE_MS,
+    })
   }
 
   pid(host: number): number {
