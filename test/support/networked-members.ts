@@ -153,9 +153,9 @@ export class NetworkedMembers {
   async decommission(host: number, through: number): Promise<void> {
     const url = `http://${this.network.address(through)}:${HTTP_PORT}/register/${this.name(host)}`
     const [command, ...args] = this.network.on(through)
-    await promisify(execFile)(command, [...args, 'curl', '-sSf', '--noproxy', '*', '-X', 'DELETE', url], {
-      timeout: PATIENCE_MS,
-    })
+    const curl = ['curl', '-sS', '--include', '--noproxy', '*', '-X', 'DELETE', url]
+    const { stdout } = await promisify(execFile)(command, [...args, ...curl], { timeout: ASK_MS })
+    if (!stdout.startsWith('HTTP/1.1 202 ')) throw new Error(`DELETE /register: ${stdout}`)
   }
 
   pid(host: number): number {
