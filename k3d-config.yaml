@@ -10,7 +10,8 @@ image: rancher/k3s:v1.36.4-k3s1
 servers: 1
 agents: 2
 ports:
-  - port: 8080:80
+  # The cache has no password, so only this machine reaches it.
+  - port: 127.0.0.1:8080:80
     nodeFilters: [loadbalancer]
 options:
   k3d:
