@@ -8,6 +8,8 @@ import { once } from 'node:events'
 export interface ChildOptions {
   readonly cwd?: string
   readonly env?: NodeJS.ProcessEnv
+  /** By default SIGKILL. Another benchmark needs SIGTERM, so that it can end its own children. */
+  readonly killSignal?: NodeJS.Signals
 }
 
 /** Number of characters of a child's output that error messages contain. */
@@ -23,10 +25,12 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 export class Child {
   readonly #process: ChildProcess
   readonly #ended: Promise<unknown>
+  readonly #killSignal: NodeJS.Signals
   #output = ''
   #complaint = ''
 
   constructor(command: string, args: readonly string[], options: ChildOptions = {}) {
+    this.#killSignal = options.killSignal ?? 'SIGKILL'
     this.#process = spawn(command, args, { ...options, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
     this.#process.stdout?.setEncoding('utf8').on('data', (text: string) => {
       this.#output += text
@@ -73,7 +77,7 @@ export class Child {
   kill(): void {
     if (this.#process.pid === undefined) return
     try {
-      process.kill(-this.#process.pid, 'SIGKILL')
+      process.kill(-this.#process.pid, this.#killSignal)
     } catch (error) {
       if ((error as { code?: string }).code !== 'ESRCH') throw error
     }

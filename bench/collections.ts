@@ -20,7 +20,7 @@ import { encodeCommand, RawClient } from '../test/support/raw-resp.ts'
 import { keysOf, lineTo, withMembers } from './cluster/members.ts'
 import { runPipelines } from './cluster/pipelines.ts'
 import { HOST } from './machine.ts'
-import { ratioText } from './report.ts'
+import { printTable, ratioText } from './report.ts'
 import { median, spreadOf } from './rounds.ts'
 import { cpuTicks, type Subject } from './server-process.ts'
 import { jackdaw, valkeyServer } from './servers.ts'
@@ -67,7 +67,7 @@ async function bytesPerHash(subject: Subject): Promise<number> {
 
 async function hashes(): Promise<void> {
   const [own, rival] = [await bytesPerHash(jackdaw('resp')), await bytesPerHash(valkeyServer())]
-  console.table({
+  printTable({
     'bytes per hash': { Jackdaw: own, 'valkey-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 },
   })
 }
@@ -107,7 +107,7 @@ async function observer(members: NetworkedMembers): Promise<void> {
     observed: median(rounds.map(({ observed }) => of(observed))).toFixed(2),
     ratio: ratioText(spreadOf(rounds.map(({ plain, observed }) => of(observed) / of(plain)))),
   })
-  console.table({
+  printTable({
     primary: row(([one]) => one),
     observer: row(([, other]) => other),
     both: row(([one, other]) => one + other),
@@ -140,7 +140,7 @@ async function pauses(members: NetworkedMembers): Promise<void> {
   const [key] = (await keysOf(members, 0, 0, 1, 'set:')) as [string]
   const client = await lineTo(members, 0)
   const add = (i: number): string[] => ['SADD', key, `member:${i}`]
-  console.table({
+  printTable({
     'SADD of a million members': await longestPings(members, () => send(client, 0, MEMBERS, add)),
     DEL: await longestPings(members, () => send(client, 0, 1, () => ['DEL', key])),
   })

@@ -10,6 +10,7 @@ import type { TopReport } from '../src/observability/top/top-report.ts'
 import { Browser } from '../test/support/browser.ts'
 import { redisBenchmark } from './load.ts'
 import { HOST } from './machine.ts'
+import { printTable } from './report.ts'
 import { jackdaw } from './servers.ts'
 
 const LOADS = 5
@@ -31,9 +32,10 @@ await redisBenchmark(server, {
 
 const [beganMs, beganMicros] = [performance.now(), server.cpuMicros()]
 while (((await (await fetch(`${url}/top`)).json()) as TopReport).examined < 1) await pause(500)
-console.log(
-  `survey: ${Math.round(performance.now() - beganMs)} ms, ${(server.cpuMicros() - beganMicros) / 1000} ms of CPU time`,
-)
+const survey = {
+  'first, ms': Math.round(performance.now() - beganMs),
+  'CPU time, ms': (server.cpuMicros() - beganMicros) / 1000,
+}
 
 const browser = await Browser.start()
 const rows: Record<string, object> = {}
@@ -47,5 +49,5 @@ for (const [view, selector] of Object.entries(VIEWS)) {
   }
   rows[view] = { 'first, ms': times[0], 'median, ms': times.toSorted((a, b) => a - b)[LOADS >> 1] }
 }
-console.table(rows)
+printTable({ ...rows, 'scan for the memory by prefix': survey })
 await Promise.all([browser.close(), server.end()])

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util'
 import { Processes } from '../test/support/processes.ts'
 import { encodeCommand, RawClient } from '../test/support/raw-resp.ts'
 import { until } from '../test/support/until.ts'
+import { printTable } from './report.ts'
 
 const BATCH = 1000
 const CALLERS = 50
@@ -109,11 +110,9 @@ try {
   }
   await Promise.all([0, 1, 2].map(fill))
   await until(async () => (await total('entries')) === 2 * entries, 'two copies of each entry', 120_000)
-  console.table({
-    tag: await measure(['INVALIDATE', 'TAG', 'product:881']),
-    prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']),
-  })
-  console.log(`${await tagsPerSecond(Number(options.seconds))} different tags invalidated per second`)
+  const tag = await measure(['INVALIDATE', 'TAG', 'product:881'])
+  const prefix = await measure(['INVALIDATE', 'PREFIX', 'user:1:'])
+  printTable({ tag: { ...tag, 'different tags per second': await tagsPerSecond(Number(options.seconds)) }, prefix })
 } finally {
   for (const client of clients) client.close()
   await processes.close()

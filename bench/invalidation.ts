@@ -14,6 +14,7 @@ import { SeededRandom } from '../src/lib/random.ts'
 import { Entry } from '../src/model/entry.ts'
 import { hashTag, tagList } from '../src/model/tags.ts'
 import { createStore, type Store } from '../src/store/index.ts'
+import { printTable } from './report.ts'
 
 const START_MS = 1_767_225_600_000
 const READS = 200_000
@@ -97,7 +98,7 @@ for (let more = true, slice = 0; more; slice++) {
   removalMs += spentMs() - sliceMs
   if (slice % 50 === 0 && during.length < ROUNDS) during.push(read(ruled))
 }
-console.table({
+printTable({
   'GET without rules, ns': Math.round(median(without)),
   'GET with 100 rules, ns': Math.round(median(withRules)),
   'GET during the removal, ns': Math.round(median(during)),

@@ -19,7 +19,15 @@ interface ProgramRow {
   readonly version: RegExp
 }
 
-export type Program = 'redis-benchmark' | 'valkey-server' | 'faketime' | 'memcached' | 'nginx' | 'wrk' | 'go'
+export type Program =
+  | 'redis-benchmark'
+  | 'valkey-server'
+  | 'faketime'
+  | 'memcached'
+  | 'nginx'
+  | 'wrk'
+  | 'go'
+  | 'chromium'
 
 const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   'redis-benchmark': { package: 'redis-tools', versionFlag: '--version', version: /redis-benchmark (\S+)/ },
@@ -29,6 +37,7 @@ const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   nginx: { package: 'nginx-light', versionFlag: '-v', version: /nginx\/(\S+)/ },
   wrk: { package: 'wrk', versionFlag: '-v', version: /wrk (?:debian\/)?(\S+)/ },
   go: { package: 'golang-go', versionFlag: 'version', version: /go version go(\S+)/ },
+  chromium: { package: 'chromium', versionFlag: '--version', version: /Chromium (\S+)/ },
 }
 
 /** Debian installs servers here. The PATH of normal users may not contain these folders. */

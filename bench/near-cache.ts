@@ -7,6 +7,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { JackdawClient } from '../src/client/index.ts'
 import { Processes } from '../test/support/processes.ts'
+import { printTable } from './report.ts'
 
 const KEYS = Array.from({ length: 1000 }, (_, i) => `product:${i}`)
 const ROUNDS = 9
@@ -50,7 +51,7 @@ try {
   }
   const delays: number[] = []
   for (const key of KEYS) delays.push(await change(plain, near, key))
-  console.table({
+  printTable({
     'read from the cluster, µs': quantile(remote, 0.5),
     'read from the near cache, µs': quantile(local, 0.5),
     'until a write is read, median, ms': quantile(delays, 0.5),

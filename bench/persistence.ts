@@ -5,10 +5,9 @@
 import { runProgram } from './children.ts'
 import { redisBenchmark, type Sample } from './load.ts'
 import { SERVER_CORE } from './machine.ts'
-import { decimals, ratioText, type Section, thousands } from './report.ts'
+import { decimals, parseTable, ratioText, type Section, thousands } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
 import type { Subject } from './server-process.ts'
-import { parseTable } from './store-figures.ts'
 
 const LOAD = { command: 'SET', pipeline: 16, connections: 50, keys: 100_000, valueBytes: 100 } as const
 const REQUESTS = 3_000_000

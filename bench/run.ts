@@ -5,7 +5,8 @@
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
- * latency, cluster, failover, stop, patience, unsharded, deployments, kubernetes and scenarios.
+ * latency, cluster, failover, stop, patience, unsharded, collections, invalidation, near, console,
+ * scale, deployments, kubernetes and scenarios.
  * `--traces FOLDER` has further traces for `misses`. `--report FILE` is the input of the last two.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
@@ -37,6 +38,7 @@ import { measureMemory } from './memory.ts'
 import { measureMisses } from './misses/index.ts'
 import { measureDisk, measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
+import { measurePrograms } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
@@ -145,6 +147,20 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
   async unsharded(plan) {
     return hasNetwork() ? measureUnsharded(plan.quick) : null
   },
+
+  async collections(plan) {
+    return has('valkey-server') && hasNetwork() ? measurePrograms('collections', plan) : null
+  },
+
+  invalidation: (plan) => measurePrograms('invalidation', plan),
+
+  near: (plan) => measurePrograms('near', plan),
+
+  async console(plan) {
+    return has('redis-benchmark') && has('chromium') ? measurePrograms('console', plan) : null
+  },
+
+  scale: (plan) => measurePrograms('scale', plan),
 }
 
 /** The benchmarks of each section of the page. */
@@ -165,6 +181,12 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
   'bench placement': { page: PARTS_PAGE, names: ['placement'] },
+  'bench collections': { page: PARTS_PAGE, names: ['collections'] },
+  'bench invalidation': { page: PARTS_PAGE, names: ['invalidation'] },
+  'bench near': { page: PARTS_PAGE, names: ['near'] },
+  'bench console': { page: PARTS_PAGE, names: ['console'] },
+  'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
+  'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
   'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
 }
@@ -214,13 +236,13 @@ async function run(): Promise<void> {
       const texts = measured.map(sectionText)
       for (const { chart } of measured) if (chart !== undefined) writeFileSync(new URL(chart.file, file), chart.svg)
       const old = readFileSync(file, 'utf8')
-      writeFileSync(file, withReport(old, part, [circumstances(part, names, old), ...texts].join('\n\n')))
+      writeFileSync(file, withReport(old, part, [circumstances(part, names, page), ...texts].join('\n\n')))
       console.error(`${page}, ${part}: written`)
     }
   }
 }
 
-/** Describes the command. Also the date and the machine, unless the page begins with the same. */
+/** Describes the command. Also the date and the machine, unless the main page has the same. */
 function circumstances(part: string, names: readonly string[], page: string): string {
   const isFromReport = part === 'bench kubernetes' || part === 'bench scenarios'
   const flags = [
@@ -230,8 +252,10 @@ function circumstances(part: string, names: readonly string[], page: string): st
     ...(isFromReport ? ['--report FILE'] : []),
   ]
   const where = `${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
-  const [introduction = ''] = page.replaceAll('\n', ' ').split('<!--')
-  const when = `\`npm run bench -- ${flags.join(' ')}\`${introduction.includes(where) ? '' : `, ${where}`}`
+  const [introduction = ''] = readFileSync(new URL(`../${MAIN_PAGE}`, import.meta.url), 'utf8').split('<!--')
+  const same = page === MAIN_PAGE ? '' : ' ([machine](../concepts/benchmarks.md))'
+  const isSame = introduction.replaceAll('\n', ' ').includes(where)
+  const when = `\`npm run bench -- ${flags.join(' ')}\`${isSame ? same : `, ${where}`}`
   if (isFromReport) return wrapped(`${when}.`)
   if (['bench misses', 'bench memory', 'bench deployments'].includes(part))
     return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)

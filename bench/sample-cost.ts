@@ -7,6 +7,7 @@
  */
 import { parseArgs } from 'node:util'
 import { redisBenchmark } from './load.ts'
+import { printTable } from './report.ts'
 import { jackdaw } from './servers.ts'
 
 const { values } = parseArgs({
@@ -34,5 +35,5 @@ for (const [name, command] of Object.entries(COMMANDS)) {
     .map((ns) => `${ns[ns.length >> 1]} (${ns[0]} to ${ns.at(-1)})`)
   rows[name] = { 'without samples': without, 'with samples': withSamples }
 }
-console.table(rows)
+printTable(rows)
 await Promise.all([plain.end(), sampled.end()])

@@ -4,7 +4,7 @@
  */
 import { runProgram } from './children.ts'
 import { SERVER_CORE } from './machine.ts'
-import type { Section } from './report.ts'
+import { parseTable, type Section } from './report.ts'
 import type { Plan } from './rounds.ts'
 
 const PROGRAM = new URL('store.ts', import.meta.url).pathname
@@ -47,25 +47,4 @@ export async function measureStore(plan: Plan): Promise<Section> {
     rows,
     notes: [],
   }
-}
-
-/**
- * Parses the only Markdown table in a text: header and rows. Throws if there is none, or if the
- * number of cells varies.
- */
-export function parseTable(text: string): [string[], ...string[][]] {
-  const rows = text
-    .split('\n')
-    .filter((line) => line.startsWith('|') && !/^\|[-|\s]+\|$/.test(line))
-    .map((line) =>
-      line
-        .trim()
-        .replace(/^\||\|$/g, '')
-        .split('|')
-        .map((cell) => cell.trim()),
-    )
-  const [head, ...body] = rows
-  if (head === undefined || body.length === 0 || body.some((row) => row.length !== head.length))
-    throw new Error(`no table in: ${text.trim()}`)
-  return [head, ...body]
 }

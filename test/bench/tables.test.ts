@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseTable } from '../../bench/store-figures.ts'
+import { parseTable } from '../../bench/report.ts'
 
-const test = suite('bench/store figures')
+const test = suite('bench/tables')
 
 const PRINTED = `10,000,000 entries, Node v26.0.0, medians of 1
 |                                             | store | Map |
