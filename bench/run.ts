@@ -180,7 +180,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench wait': { page: PARTS_PAGE, names: ['wait'] },
   'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
-  'bench placement': { page: PARTS_PAGE, names: ['placement'] },
+  'bench placement': { page: 'docs/concepts/scaling.md', names: ['placement'] },
   'bench collections': { page: PARTS_PAGE, names: ['collections'] },
   'bench invalidation': { page: PARTS_PAGE, names: ['invalidation'] },
   'bench near': { page: PARTS_PAGE, names: ['near'] },
