@@ -6,6 +6,7 @@ import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry, NEVER } from '../../src/model/entry.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { storedKey } from '../../src/model/stored-key.ts'
+import { Indexes } from '../../src/store/indexes/indexes.ts'
 import { SlabStore } from '../../src/store/slab-store.ts'
 import type { ApplyOutcome, EvictionPolicy } from '../../src/store/store.ts'
 import { rounds } from '../support/rounds.ts'
@@ -241,6 +242,35 @@ test('a flush removes few entries at once, but they stop counting', () => {
     checkCounts()
     filled.check()
   }
+})
+
+/** The number of blocks that all stores move during `run`. */
+function countMoves(run: () => void): number {
+  const { move } = Indexes.prototype
+  let moves = 0
+  Indexes.prototype.move = function (...args) {
+    moves++
+    move.apply(this, args)
+  }
+  try {
+    run()
+  } finally {
+    Indexes.prototype.move = move
+  }
+  return moves
+}
+
+test('compaction that alternates with eviction does not move the same entries again and again', () => {
+  const random = new SeededRandom(1)
+  const filled = new Filled(16 * MIB, 'allkeys-lru', random)
+  const count = 100_000
+  for (let i = 0; i < count; i++) filled.set(`key:${i}`, Math.floor(500 * random.next() ** 3))
+  // Most old values leave a hole that is too small for a new one.
+  const moves = countMoves(() => {
+    for (let i = 0; i < count; i++) filled.set(`key:${i}`, 130)
+  })
+  assert.ok(moves < 2 * count, `${moves} moves for ${count} entries`)
+  filled.check()
 })
 
 test.run()

@@ -223,7 +223,7 @@ export class Evictor {
     const { arena } = this.#indexes
     if (!this.fits(units)) return true
     if (!this.#clearsRuns(units)) return this.#prepareByMoving(units, steps)
-    this.#compactor.release()
+    this.#compactor.pause()
     const isOwn = units > arena.sharedUnits
     if (this.#prepared !== 0 && arena.isOwn(this.#prepared) && !this.#isPrepared(units)) this.#release()
     const wanted = arena.chargeOf(units) + this.#keptUnits
@@ -382,7 +382,7 @@ export class Evictor {
     while (block === 0) {
       const victim = this.#clearsRuns(units) ? this.#choose() : 0
       if (victim !== 0) {
-        this.#compactor.release()
+        this.#compactor.pause()
         block = this.#clearAt(victim, units)
       } else if (!this.#mayJoin(units) || this.#compact(units) === 0) {
         if (this.#evictOne() === 0) return 0
@@ -455,7 +455,8 @@ export class Evictor {
 
   readonly #evacuate = (address: number, type: BlockType): boolean => {
     const { arena, records } = this.#indexes
-    if (type === BlockType.Held || address === this.pinned || this.#clearingsLeft-- <= 0) return false
+    if (type === BlockType.Held) return this.#compactor.release(address)
+    if (address === this.pinned || this.#clearingsLeft-- <= 0) return false
     const entry = type === BlockType.Entry
     if (entry && (address === this.#victim || records.isExpired(address, this.#nowMs))) {
       if (address === this.#victim) this.#victim = 0

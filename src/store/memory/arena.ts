@@ -42,7 +42,7 @@ const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
  * A free block needs four words: length and flags, the next and the previous block in its list, and
  * its length again.
  */
-const MIN_UNITS = 2
+export const MIN_UNITS = 2
 /**
  * Extra units at the end of a block with its own segment, so that its entry can get an expiry in
  * place.

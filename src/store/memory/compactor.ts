@@ -9,8 +9,11 @@
  *
  * So any block can be provided if that much memory is free, apart from `MIN_FREE_SHARE` of each
  * segment. The work can be interrupted after each block.
+ *
+ * A rest of the gap stays in its place until the pass ends. A new pass begins at the start of a
+ * segment, and would slide all blocks again that the last one has moved together.
  */
-import type { Arena, BlockType } from './arena.ts'
+import { type Arena, type BlockType, MIN_UNITS } from './arena.ts'
 import { PAGE_UNITS } from './segments.ts'
 
 /** A segment with less free memory is not worth the moves. Below the reserve of the store. */
@@ -62,7 +65,7 @@ export class Compactor {
     this.#cost = 1
     if (this.gapUnits === 0) return this.#begin() ? this.#cost : 0
     if (!arena.isLast(this.#gap)) this.#advance()
-    else if (isForSmall && this.#hasServed) this.release()
+    else if (isForSmall && this.#hasServed) this.release(this.#gap)
     else {
       this.#cost += arena.truncate(this.#gap) / PAGE_UNITS
       this.gapUnits = 0
@@ -70,10 +73,19 @@ export class Compactor {
     return this.#cost
   }
 
-  /** Returns the gap to the arena. */
-  release(): void {
-    if (this.gapUnits > 0) this.#arena.free(this.#gap)
+  /** Returns the gap to the arena, except for the rest from which the pass continues. */
+  pause(): void {
+    if (this.gapUnits === 0) return
+    this.#arena.shrink(this.#gap, MIN_UNITS)
+    this.gapUnits = this.#arena.sizeOf(this.#gap)
+  }
+
+  /** If `block` is the gap: frees it, ends the pass and returns true. */
+  release(block: number): boolean {
+    if (this.gapUnits === 0 || block !== this.#gap) return false
+    this.#arena.free(block)
     this.gapUnits = 0
+    return true
   }
 
   /** The arena was reset. */
@@ -82,7 +94,7 @@ export class Compactor {
   }
 
   #isInGap(units: number): boolean {
-    return units <= this.gapUnits && units <= this.#arena.sharedUnits
+    return units + MIN_UNITS <= this.gapUnits && units <= this.#arena.sharedUnits
   }
 
   /** Opens the gap at the first block that is free or can move to a free one. */
