@@ -148,13 +148,21 @@ export class Parser {
 
   /** Keeps the bytes of the command found last valid for as long as something refers to them. */
   own(): void {
-    this.detach()
+    const input = this.#input
+    // A short command after a large one must not turn the buffer of both into garbage.
+    if (this.#isPooled && this.#unreadEnd - this.#commandStart < MIN_POOLED_BYTES) {
+      this.#copyRest()
+      buffers.release(input)
+    } else this.detach()
     this.#isPooled = false
   }
 
   /** Copies unread input and the command found last, if they are in a borrowed piece. */
   detach(): void {
-    if (!this.#isBorrowed) return
+    if (this.#isBorrowed) this.#copyRest()
+  }
+
+  #copyRest(): void {
     this.#isBorrowed = false
     const from = this.#commandStart
     const own = allocate(this.#unreadEnd - from)

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { buffers } from '../../../../src/lib/buffer-pool.ts'
 import { COMMAND, MALFORMED, NEEDS_MORE, Parser } from '../../../../src/protocols/resp/wire/parser.ts'
 
 const test = suite('protocols/resp/parser')
@@ -213,6 +214,24 @@ test('nothing is held once all is consumed', () => {
   assert.is(parser.next(), COMMAND)
   assert.is(parser.next(), NEEDS_MORE)
   assert.is(parser.pendingBytes, 0)
+})
+
+test('the buffer of a large command is reused, although a short command after it is kept', () => {
+  const parser = new Parser({ maxBulkBytes: 200_000, maxRequestBytes: 200_000 })
+  const input = Buffer.from(bulks('SET', 'k', 'v'.repeat(100_000)) + bulks('ECHO', 'kept') + bulks('ECHO', 'split'))
+  parser.push(input.subarray(0, 50_000))
+  assert.is(parser.next(), NEEDS_MORE)
+  parser.push(input.subarray(50_000, -4))
+  assert.is(parser.next(), COMMAND)
+  const large = parser.args.buffer
+  assert.is(parser.next(), COMMAND)
+  parser.own()
+  const kept = parser.args.bytes(1)
+  assert.ok(buffers.take(large.length).fill(0) === large, 'not reused')
+  assert.is(parser.next(), NEEDS_MORE)
+  parser.push(input.subarray(-4))
+  assert.is(parser.next(), COMMAND)
+  assert.equal([kept.toString(), parser.args.text(1, 'latin1')], ['kept', 'split'])
 })
 
 test.run()
