@@ -29,7 +29,7 @@ export class OperationCheck {
     const { maxKeyBytes } = limits
     const storesCollection = isCollection(operation.kind)
     const maxValueBytes = storesCollection || code === Op.ReadCollection ? MAX_COLLECTION_BYTES : limits.maxValueBytes
-    const keyBytes = keyEnd - keyStart - (operation.isStored && operation.key[keyStart] === 0 ? PREFIX_BYTES : 0)
+    const keyBytes = clientKeyBytes(operation, operation.key, keyStart, keyEnd)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
     if (code === Op.Get) return null
     // Checked here, because the primary may be on the other side of the partition, and the write
@@ -38,8 +38,10 @@ export class OperationCheck {
     if (writes && ownership.refusesWrites) return writesRefused()
     if (writes && ownership.wasPaused) return unknownAge()
     const valueBytes = valueEnd - valueStart
-    if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0))
-      return keyRefusal(valueBytes, maxKeyBytes)
+    if (operationRow(code)?.twoKeys) {
+      const targetBytes = clientKeyBytes(operation, operation.value, valueStart, valueEnd)
+      if (targetBytes > maxKeyBytes || valueBytes === 0) return keyRefusal(targetBytes, maxKeyBytes)
+    }
     if (valueBytes > maxValueBytes)
       return new CacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes, over the limit of ${maxValueBytes}`)
     if (expiry === ExpiryMode.None) return null
@@ -62,6 +64,11 @@ export class OperationCheck {
       `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`,
     )
   }
+}
+
+/** The length of a key of the operation, without the prefix of its database. */
+function clientKeyBytes({ isStored }: Operation, key: Uint8Array, start: number, end: number): number {
+  return end - start - (isStored && key[start] === 0 ? PREFIX_BYTES : 0)
 }
 
 function prefixRefusal({ length }: Buffer): CacheError | null {

@@ -18,6 +18,15 @@ test('RENAME moves value and expiry, and RENAMENX and COPY only to a free key', 
   assert.is(speaker.say('RENAME', 'none', 'c'), '-ERR no such key\r\n')
 })
 
+test('the limit for a target key is the same in every database', () => {
+  const speaker = new Speaker()
+  const longest = 'k'.repeat(1024)
+  speaker.say('SET', longest, '1')
+  assert.is(speaker.say('COPY', longest, longest, 'DB', 15), ':1\r\n')
+  assert.is(speaker.say('MOVE', longest, 5), ':1\r\n')
+  assert.match(speaker.say('COPY', 'a', `${longest}k`, 'DB', 5), 'the key has 1025 bytes, over the limit of 1024')
+})
+
 test('TYPE knows strings and none', () => {
   const speaker = new Speaker()
   speaker.say('INCR', 'n')
