@@ -52,7 +52,8 @@ async function measurePhases(members: NetworkedMembers, keys: number): Promise<s
     await run()
     const longestMs = longestTurnMs(members, beganMs)
     const met = longestMs <= GOAL_MS ? 'yes' : '**no**'
-    rows.push([what, milliseconds(Date.now() - beganMs), `${longestMs.toFixed(0)} ms`, met])
+    const longest = longestMs === 0 ? 'too short to be reported' : `${longestMs.toFixed(0)} ms`
+    rows.push([what, milliseconds(Date.now() - beganMs), longest, met])
   }
   await pause(SETTLE_MS)
   const primary = await primaryOf(members, 0)
