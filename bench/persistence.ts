@@ -1,11 +1,9 @@
 /**
  * The cost of a data directory: SET with and without it, compared to Valkey with `appendonly`
- * and `appendfsync everysec`. Then the figures of `bench/disk.ts`, which needs no network.
+ * and `appendfsync everysec`.
  */
-import { runProgram } from './children.ts'
 import { redisBenchmark, type Sample } from './load.ts'
-import { SERVER_CORE } from './machine.ts'
-import { decimals, parseTable, ratioText, type Section, thousands } from './report.ts'
+import { decimals, ratioText, type Section, thousands } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
 import type { Subject } from './server-process.ts'
 
@@ -13,9 +11,6 @@ const LOAD = { command: 'SET', pipeline: 16, connections: 50, keys: 100_000, val
 const REQUESTS = 3_000_000
 const QUICK_REQUESTS = 500_000
 const WHAT = 'SET'
-const ENTRIES = 10_000_000
-const QUICK_ENTRIES = 200_000
-const DISK_LIMIT_MS = 30 * 60_000
 
 /** `pairs`: each server without and with its data on disk. */
 export async function measurePersistence(
@@ -52,22 +47,5 @@ export async function measurePersistence(
       ),
     ]),
     notes,
-  }
-}
-
-export async function measureDisk(plan: Plan): Promise<Section> {
-  const entries = String(plan.quick ? QUICK_ENTRIES : ENTRIES)
-  console.error('persistence: recovery, disk space and pauses, which takes minutes')
-  const program = new URL('disk.ts', import.meta.url).pathname
-  const args = ['--cpu-list', String(SERVER_CORE), process.execPath, program, '--entries', entries]
-  const [head, ...rows] = parseTable(await runProgram('taskset', args, DISK_LIMIT_MS))
-  return {
-    title: 'Data on disk: recovery, disk space and pauses',
-    text:
-      `\`node bench/disk.ts --entries ${entries}\`, which explains the rows. Goals: 400,000 entries per second recovered, at most three ` +
-      'times the size of the data, and turns of the event loop of at most 1 ms (p99.9) and 20 ms (worst).',
-    head,
-    rows,
-    notes: [],
   }
 }

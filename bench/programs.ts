@@ -1,6 +1,6 @@
 /** Benchmarks that are programs of their own. Each run prints one table. */
 import { type ChildOptions, runProgram } from './children.ts'
-import { BOTH_CORES } from './machine.ts'
+import { BOTH_CORES, SERVER_CORE } from './machine.ts'
 import { parseTable, type Section } from './report.ts'
 import type { Plan } from './rounds.ts'
 
@@ -12,9 +12,33 @@ interface Run extends Pick<Section, 'title' | 'text'> {
   readonly command: string
   /** Further arguments for `--quick`. */
   readonly quick?: string
+  /** The only core that the program may use. */
+  readonly core?: number
 }
 
 const RUNS = {
+  store: [
+    {
+      title: 'Store without network: pauses and search',
+      command: 'store.ts --entries 10000000 --rounds 1',
+      quick: '--entries 200000',
+      core: SERVER_CORE,
+      text:
+        'the file explains each row. Goals: pauses under churn of at most 5 ms (p99.9) and 20 ms (maximum), ' +
+        'and a first page of 100 keys within 5 ms.',
+    },
+  ],
+  disk: [
+    {
+      title: 'Data on disk: recovery, disk space and pauses',
+      command: 'disk.ts --entries 10000000',
+      quick: '--entries 200000',
+      core: SERVER_CORE,
+      text:
+        'the file explains each row. Goals: 400,000 entries per second recovered, at most three times the size of ' +
+        'the data, and turns of the event loop of at most 1 ms (p99.9) and 20 ms (worst).',
+    },
+  ],
   collections: [
     {
       title: 'Memory of a hash',
@@ -82,10 +106,10 @@ const RUNS = {
 export async function measurePrograms(subject: keyof typeof RUNS, plan: Plan): Promise<Section[]> {
   const runs: readonly Run[] = RUNS[subject]
   const sections: Section[] = []
-  for (const { title, text, command, quick } of runs) {
+  for (const { title, text, command, quick, core } of runs) {
     const line = plan.quick && quick !== undefined ? `${command} ${quick}` : command
     console.error(`${subject}: ${line}`)
-    const args = ['--cpu-list', BOTH_CORES, process.execPath, ...`bench/${line}`.split(' ')]
+    const args = ['--cpu-list', String(core ?? BOTH_CORES), process.execPath, ...`bench/${line}`.split(' ')]
     const [head, ...rows] = parseTable(await runProgram('taskset', args, LIMIT_MS, OPTIONS))
     sections.push({ title, text: `\`node bench/${line}\`: ${text}`, head, rows, notes: [] })
   }

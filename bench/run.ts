@@ -3,7 +3,8 @@
  * docs/internals/part-benchmarks.md. Servers run on one core and their load on the other. Each
  * server is started on a free port and ended afterwards.
  *
- * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
+ * `--rounds N` sets the number of rounds (5), except for the programs of `programs.ts`.
+ * `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
  * latency, cluster, failover, stop, patience, unsharded, collections, invalidation, near, console,
  * scale, deployments, kubernetes and scenarios.
@@ -36,14 +37,13 @@ import {
 } from './machine.ts'
 import { measureMemory } from './memory.ts'
 import { measureMisses } from './misses/index.ts'
-import { measureDisk, measurePersistence } from './persistence.ts'
+import { measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
 import { measurePrograms } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
 import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
-import { measureStore } from './store-figures.ts'
 import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
@@ -90,14 +90,14 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return options.report === undefined ? null : scenarioSection(options.report)
   },
 
-  store: measureStore,
+  store: (plan) => measurePrograms('store', plan),
 
   async persistence(plan) {
     if (!has('redis-benchmark')) return null
     const { installed, notes } = installedRivals('valkey-server')
     const own = [jackdaw('resp'), jackdaw('resp', MAX_MEMORY_MIB, true)] as const
     const pairs = installed.has('valkey-server') ? [own, [valkeyServer(), valkeyServer(0, true)] as const] : [own]
-    return [await measurePersistence(plan, pairs, notes), await measureDisk(plan)]
+    return [await measurePersistence(plan, pairs, notes), ...(await measurePrograms('disk', plan))]
   },
 
   async wait(plan) {

@@ -23,6 +23,8 @@ import { Entry } from '../src/model/entry.ts'
 import { createStore, type Store } from '../src/store/index.ts'
 import { elapsedMs } from './elapsed.ts'
 
+/** Ten million entries of a Map need more than the default heap. */
+const NODE_FLAGS = ['--expose-gc', '--max-old-space-size=12288']
 const KEY_BYTES = 24
 const VALUE_BYTES = 100
 const LARGEST_BYTES = 4 * VALUE_BYTES
@@ -271,7 +273,7 @@ const SUBJECTS: Readonly<Record<string, () => Figures>> = {
 function run(subject: string): Figures {
   const child = spawnSync(
     process.execPath,
-    ['--expose-gc', import.meta.filename, '--entries', String(entries), '--subject', subject],
+    [...NODE_FLAGS, import.meta.filename, '--entries', String(entries), '--subject', subject],
     {
       encoding: 'utf8',
       stdio: ['ignore', 'pipe', 'inherit'],
