@@ -1,7 +1,7 @@
 /** The blocks of shell commands of a page of the documentation, for tests that run them. */
 import { readFileSync } from 'node:fs'
 
-/** What a block needs. No test runs `docker` or `k3d`. */
+/** What a block needs. `test/containers/run.sh` has the commands of `docker run`. */
 type Place = 'machine' | 'kubernetes' | 'docker'
 
 const EXPECT = `expect() { [ "$1" = "$2" ] || { echo "the output is $1, not $2" >&2; exit 1; }; }`
