@@ -14,7 +14,7 @@ trap 'echo "FAIL line $LINENO: $BASH_COMMAND"' ERR
 work=$(mktemp -d)
 export DOCKER_HOST=unix://$work/socket COMPOSE_PROJECT_NAME=test
 ip link set lo up
-dockerd --host "$DOCKER_HOST" --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" --log-level error &
+dockerd --host "$DOCKER_HOST" --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" &>"$work/log" &
 trap 'kill $!; wait; rm -rf "$work"' EXIT
 
 # eventually OUTPUT COMMAND...: waits up to a minute until the command prints OUTPUT.
@@ -36,7 +36,7 @@ in_container() {
   docker rm "$container" >/dev/null
 }
 
-eventually '' docker ps --quiet
+eventually '' docker ps --quiet || { cat "$work/log" && exit 1; }
 docker load --quiet --input "$archive"
 
 commands=$(grep --recursive --no-filename '^docker run ' README.md docs | sort --unique)
