@@ -69,12 +69,14 @@
     summary: A replica does not keep up with the writes.
     description: "The slowest replica of {{ $labels.pod }} has acknowledged nothing for {{ $value | humanizeDuration }}. If {{ $labels.pod }} crashes now, the writes since then are lost."
 - alert: JackdawReplicaRefusals
-  expr: sum by (pod) (rate(jackdaw_replica_entries_rejected_total{<selector>}[5m])) > 0
+  expr: >-
+    sum by (pod) (rate(jackdaw_replica_entries_rejected_total{<selector>}[5m])) > 0
+    or sum by (pod) (rate(jackdaw_refused_commands_total{code=~"OOM|out_of_memory",<selector>}[5m])) > 0
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A full member cannot store replicas.
-    description: "{{ $labels.pod }} is full, and its eviction policy does not allow it to evict entries. It refuses {{ $value | humanize }} replica entries a second."
+    summary: A full member cannot store writes or replicas.
+    description: "{{ $labels.pod }} refuses {{ $value | humanize }} writes or replica entries a second. It or another member is full, and the eviction policy does not allow it to evict entries."
 - alert: JackdawRequestsTimingOut
   expr: sum by (pod) (rate(jackdaw_forwarded_request_timeouts_total{<selector>}[5m])) > 0
   for: 5m

@@ -75,13 +75,17 @@ export interface SlotOwnership {
   readonly hasLockedSlots: boolean
   /** Whether a replica that still acknowledges writes has a large backlog. O(members). */
   readonly hasCongestedReplica: boolean
+  /** Whether a replica exceeds its memory limit, because atomic units were admitted. O(members). */
+  readonly hasReplicaOverLimit: boolean
+  /** False if the slot has replicas, and one of its copies is too full for a further entry. */
+  copiesHaveRoom(slot: number): boolean
   /** `here`, the name of the primary, or `null` if none is known or the slot is locked. */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null
   adoptTerms(terms: ReadonlyMap<Term, SlotSet>): void
   /**
    * `handle`: the result of a lookup of this key. The store must not have changed since. `delta`:
-   * how the value follows from the previous one, for replicas.
+   * how the value follows from the previous one, for replicas. `full`: some copy has no room.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full'
   /** Applies an invalidation rule here, and later on the other members. */

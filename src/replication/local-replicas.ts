@@ -259,6 +259,10 @@ export class LocalReplicas implements ReceiverEvents {
     return this.#context.changes.observes
   }
 
+  get memory(): ReceiverEvents['memory'] {
+    return this.#context.store
+  }
+
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
     this.#context.changes.received(buffer, start, end, event, origin)
   }

@@ -249,6 +249,15 @@ export class Replication {
     return false
   }
 
+  get hasReplicaOverLimit(): boolean {
+    for (const sender of this.#replicas.all()) if (sender.isOverLimit) return true
+    return false
+  }
+
+  copiesHaveRoom(slot: number): boolean {
+    return this.#replicas.roomBytes(slot) > 0
+  }
+
   get hasLockedSlots(): boolean {
     return this.#table.lockedSlots.size > 0
   }

@@ -11,6 +11,12 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
+ * A further part that `roomBytes` leaves out. It takes the writes that several primaries send to a
+ * replica at the same time. Higher: fewer entries fit into members that may not evict. Lower: more
+ * bursts leave entries without a replica.
+ */
+export const HEADROOM_SHARE = 1 / 32
+/**
  * No further unit that may store values begins while the limit is exceeded by this part of it, or
  * by this many bytes. Lower: a full store refuses the scripts that would empty a queue sooner.
  * Higher: a full store no longer fits into the memory that a recovery may use.

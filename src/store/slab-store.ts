@@ -54,6 +54,7 @@ import {
   EXPECTED_FROM_BYTES,
   GHOST_SHARE,
   GROWTH_BYTES_PER_STEP,
+  HEADROOM_SHARE,
   KEPT_SHARE,
   MAX_KEPT_BYTES,
   MAX_KEPT_ENTRIES,
@@ -61,6 +62,7 @@ import {
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,
   OVERDRAWN_SHARE,
+  RESERVE_SHARE,
   SEGMENTS,
 } from './options.ts'
 import {
@@ -348,6 +350,15 @@ export class SlabStore implements Store {
   isOverdrawn(nowMs: number): boolean {
     const excessBytes = -this.#indexes.arena.spareUnits * UNIT_BYTES
     return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasRoom(nowMs)
+  }
+
+  get roomBytes(): number {
+    const keptUnits = this.#indexes.arena.limitUnits * (RESERVE_SHARE + HEADROOM_SHARE)
+    return Math.max(0, Math.floor(this.#evictor.availableUnits - keptUnits)) * UNIT_BYTES
+  }
+
+  get isOverLimit(): boolean {
+    return this.#evictor.availableUnits < 0
   }
 
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean {

@@ -194,6 +194,15 @@ export interface Store {
   /** False if an entry that grows by `bytes` would be refused. Removes nothing. O(1). */
   mayGrow(bytes: number, nowMs: number): boolean
 
+  /**
+   * The bytes that can be added while `HEADROOM_SHARE` stays free, or `Infinity` if all entries may
+   * be evicted. Expired and hidden entries count as used until they are removed. O(1).
+   */
+  readonly roomBytes: number
+
+  /** Whether entries that may not be evicted exceed the limit. O(1). */
+  readonly isOverLimit: boolean
+
   /** Groups writes. In an admitted unit, `apply` may exceed the limit by `MAX_OVERDRAFT_BYTES`. */
   readonly unit: AtomicUnit
 

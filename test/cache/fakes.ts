@@ -145,6 +145,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   wasPaused = false
   mayMerge = false
   isInMinority = false
+  hasReplicaOverLimit = false
+  copiesHaveRoom = (): boolean => true
   mayBeBehind = (_slot: number): boolean => false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()

@@ -226,6 +226,8 @@ export class Recorder implements ReceiverEvents {
     this.events.push(`change ${event} ${buffer.toString('latin1', start, end)} ${origin}`.trim())
   }
 
+  memory = { roomBytes: Number.POSITIVE_INFINITY, isOverLimit: false }
+
   statusFor(): ReplicaStatus {
     return { complete: this.confirmed.copy(), otherPrimary: this.elsewhere.copy() }
   }

@@ -1,17 +1,18 @@
 /**
- * Full members that may not evict. A full replica does not acknowledge a write that it could not
- * store, and is not in sync. It receives snapshots with a back-off, and catches up when it has
- * memory again. If a full primary cannot store an entry of a merge, the sender keeps it.
+ * Full members that may not evict. A primary refuses the writes that a replica has no room for. A
+ * replica that gets one all the same does not acknowledge it, and is not in sync. It receives
+ * snapshots with a back-off, and catches up when it has memory again. If a full primary cannot
+ * store an entry of a merge, the sender keeps it.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AckMode } from '../../src/cache/operation.ts'
+import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
-import { deleteOf, setOf } from '../support/operations.ts'
+import { ask, askTransaction, deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: noeviction')
 
@@ -29,24 +30,24 @@ interface Scenario {
 }
 
 /**
- * Two members, one of them too small for its replicas. The other receives more writes with
- * `ack=replica` than the small one can store.
+ * Two members, one of them too small for its replicas. Before it reports that, the other receives
+ * more writes with `ack=replica` than the small one can store.
  */
 function overfilled(): Scenario {
   const run = cluster({ nodes: 2, seed: 1, replicas: 1, node: { evictionPolicy: 'noeviction' } })
   const large = run.start('jackdaw-0')
-  const small = run.start('jackdaw-1', { maxMemoryBytes: 8 * MIB })
+  const small = run.start('jackdaw-1')
   run.untilReady()
+  small.node.internals.store.setMaxMemory(8 * MIB)
   const keys: string[] = []
   const answers = new Map<string, string>()
   for (let i = 0; keys.length < WRITES; i++) {
     const key = `key-${i}`
-    if (!large.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
+    if (!isPrimary(large, key)) continue
     keys.push(key)
     large.node.cache.execute(setOf(key, VALUE, { ack: AckMode.Replica }), (error, _) =>
       answers.set(key, error?.code ?? 'done'),
     )
-    if (keys.length % 10 === 0) run.clock.advance(20)
   }
   run.clock.advance(10_000)
   return { run, large, small, keys, answers }
@@ -56,6 +57,121 @@ function has(instance: Instance, key: string): boolean {
   const bytes = Buffer.from(key)
   return instance.node.internals.store.peek(bytes, 0, bytes.length, new Entry())
 }
+
+function isPrimary(instance: Instance, key: string): boolean {
+  return instance.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))
+}
+
+/** Writes `key` through a member. `old` is a key of the same slot that has a short value. */
+type Writer = (via: Instance, key: string, old: string) => { readonly state: string }
+
+const SMALL = VALUE.slice(0, 4000)
+const shrinkThenGrow = (key: string, old: string): Operation[] => [setOf(old, ''), setOf(key, SMALL)]
+
+/** Runs operations like a script at their primary, and returns the error of each. */
+function runScript({ node }: Instance, operations: readonly Operation[]): (string | null)[] {
+  let errors: (string | null)[] = []
+  node.cache.atomically({
+    keys: operations.map((operation) => operation.keyBytes()),
+    stores: true,
+    ack: AckMode.Local,
+    requester: null,
+    origin: '',
+    run: (execute) => {
+      errors = operations.map((operation) => execute(operation).error)
+    },
+    encode: () => assert.unreachable('the primary runs it') as never,
+    onResult: () => {},
+    done: () => {},
+  })
+  return errors
+}
+
+const WRITERS: Readonly<Record<string, Writer>> = {
+  'single writes': ({ node }, key) => ask(node.cache, setOf(key, SMALL)),
+  'transactions whose first write needs no memory': ({ node }, key, old) =>
+    askTransaction(node.cache, shrinkThenGrow(key, old)),
+  'transactions over several slots': ({ node }, key) =>
+    askTransaction(node.cache, [setOf(key, SMALL), setOf(`other-${key.replace(/[{}]/g, '')}`, 'x')]),
+}
+
+/** Three members, of which one has less memory, with a short value for each of 64 hash tags. */
+function uneven(): Cluster {
+  const run = cluster({ nodes: 3, seed: 1, node: { evictionPolicy: 'noeviction', maxMemoryBytes: 4 * MIB } })
+  run.start('jackdaw-0')
+  run.start('jackdaw-1')
+  run.start('jackdaw-2', { maxMemoryBytes: 3 * MIB })
+  run.untilAgreed()
+  run.clock.advance(15_000)
+  for (let tag = 0; tag < 64; tag++) set(run.instance('jackdaw-0'), `{${tag}}`, 'old', () => {})
+  run.clock.advance(100)
+  return run
+}
+
+for (const [kind, write] of Object.entries(WRITERS)) {
+  test(`a rolling update loses no key after ${kind} have filled the members`, () => {
+    const run = uneven()
+    const results = new Map<string, { readonly state: string }>()
+    for (let i = 0; i < 1600; i++) {
+      const key = `{${i % 64}}-${i}`
+      results.set(key, write(run.instance('jackdaw-0'), key, `{${i % 64}}`))
+      if (i % 4 === 0) run.clock.advance(20)
+    }
+    run.clock.advance(2000)
+    const states = new Set([...results.values()].map(({ state }) => state))
+    assert.equal([...states].sort(), ['OUT_OF_MEMORY', 'done'])
+    const stored = [...results.keys()].filter((key) => [...run.instances.values()].some((one) => has(one, key)))
+    assert.ok(stored.length > 600, `${stored.length} keys were stored`)
+
+    let isRolled = false
+    run.roll(() => (isRolled = true))
+    run.runUntil(() => isRolled, 300_000, 'the rolling update')
+    const missing = new Set(stored)
+    for (const key of stored) get(run.instance('jackdaw-0'), key, (_error, value) => value && missing.delete(key))
+    run.clock.advance(2000)
+    assert.is(missing.size, 0)
+    run.close()
+  })
+}
+
+/** A member with much memory, and a hash tag of its slots. Their replica is full. */
+function withFullReplica(): { run: Cluster; large: Instance; small: Instance; tag: string } {
+  const run = cluster({ nodes: 2, seed: 1, node: { evictionPolicy: 'noeviction' } })
+  const large = run.start('jackdaw-0')
+  const small = run.start('jackdaw-1', { maxMemoryBytes: 4 * MIB })
+  run.untilAgreed()
+  run.clock.advance(15_000)
+  const tag = Array.from({ length: 64 }, (_, i) => `{${i}}`).find((key) => isPrimary(large, key)) as string
+  // In one turn, so that only the backlog tells the primary how full the replica is.
+  for (let i = 0; ask(large.node.cache, setOf(tag + i, SMALL)).state === 'done'; i++) assert.ok(i < 1000)
+  run.clock.advance(1000)
+  return { run, large, small, tag }
+}
+
+test('a primary with a full replica accepts writes that need no memory, and others after a deletion', () => {
+  const { run, large, small, tag } = withFullReplica()
+  const stateOf = (operation: Operation): string => ask(large.node.cache, operation).state
+  assert.is(small.node.stats().replication.refusedTotal, 0)
+  assert.is(stateOf(setOf(`${tag}new`, VALUE)), 'OUT_OF_MEMORY')
+  assert.is(stateOf(setOf(`${tag}0`, VALUE)), 'OUT_OF_MEMORY')
+  assert.is(stateOf(setOf(`${tag}0`, SMALL.toUpperCase())), 'done')
+  for (let i = 0; i < 20; i++) assert.is(stateOf(deleteOf(tag + i)), 'done')
+  run.clock.advance(100)
+  assert.is(stateOf(setOf(`${tag}new`, VALUE)), 'done')
+  run.close()
+})
+
+test('a primary refuses scripts that store values once they have taken a replica over its limit', () => {
+  const { run, large, small, tag } = withFullReplica()
+  const errors = new Set<string | null>()
+  for (let i = 0; i < 200; i++) {
+    for (const error of runScript(large, shrinkThenGrow(`${tag}new-${i}`, `${tag}0`))) errors.add(error)
+    run.clock.advance(20)
+  }
+  assert.equal([...errors], [null, 'OUT_OF_MEMORY'])
+  assert.is(small.node.stats().replication.refusedTotal, 0)
+  run.close()
+})
 
 test('a full replica acknowledges only what it stored, is out of sync, gets snapshots with a back-off, and catches up when memory is free', () => {
   const { run, large, small, keys, answers } = overfilled()
@@ -158,14 +274,20 @@ function refusedMerge() {
   let refused = 0
   for (let i = 0; refused < 5; i++) {
     const key = `key-${i}`
-    if (!full.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
+    if (!isPrimary(full, key)) continue
     keys.push(key)
     set(full, key, VALUE, (error) => {
       if (error !== null) refused++
     })
     run.clock.advance(20)
   }
-  const only = `only{${keys[0]}}`
+  // Scripts can fill the headroom, which a merge may use too.
+  const first = keys[0] as string
+  for (let i = 0; full.node.internals.store.mayGrow(VALUE.length, full.clock.wallMs()); i++) {
+    keys.push(`{${first}}-${i}`)
+    assert.equal(runScript(full, shrinkThenGrow(`{${first}}-${i}`, first)), [null, null])
+  }
+  const only = `only{${first}}`
   const slot = slotOf(Buffer.from(only))
   const entry = new Entry()
     .setKey(Buffer.from(only))
@@ -210,9 +332,10 @@ test('full members become ready after all have restarted, although some replicas
   run.untilReady()
   const names = [...run.instances.keys()]
   const stored: string[] = []
+  // All primaries write at once, before they learn what the others send to their replicas.
   for (let i = 0; i < 1500; i++) {
-    set(run.instance('jackdaw-0'), `key-${i}`, VALUE.slice(0, 6000), (error) => error ?? stored.push(`key-${i}`))
-    if (i % 10 === 0) run.clock.advance(20)
+    const primary = [...run.instances.values()].find((one) => isPrimary(one, `key-${i}`)) as Instance
+    set(primary, `key-${i}`, VALUE.slice(0, 6000), (error) => error ?? stored.push(`key-${i}`))
   }
   run.clock.advance(10_000)
   assert.is.not(run.disagreement(), null, 'some replicas are incomplete')

@@ -71,6 +71,8 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       mayMerge: false,
       isInMinority: false,
       mayBeBehind: () => false,
+      hasReplicaOverLimit: false,
+      copiesHaveRoom: () => true,
       staleMs: () => Number.POSITIVE_INFINITY,
       refreshCopy: () => {},
       otherMembers: () => [],

@@ -69,7 +69,10 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'>
+export type Writes = Pick<
+  SlotOwnership,
+  'write' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'
+>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
@@ -191,8 +194,11 @@ export class OperationRunner {
   refusalOf(list: readonly Operation[]): 'OUTCOME_UNKNOWN' | 'OUT_OF_MEMORY' | null {
     const repeated = list.filter(({ firstSentMs }) => firstSentMs !== 0)
     if (repeated.some((one) => this.#mayUndo(one, this.#lookUp(one, slotOf(one.keyBytes()))))) return 'OUTCOME_UNKNOWN'
-    const stores = list.some(({ code }) => operationRow(code)?.stores)
-    return stores && !this.hasRoom ? 'OUT_OF_MEMORY' : null
+    const storing = list.filter(({ code }) => operationRow(code)?.stores)
+    if (storing.length === 0) return null
+    const fits = ({ key, keyStart, keyEnd }: Operation): boolean =>
+      this.#ownership.copiesHaveRoom(slotOf(key, keyStart, keyEnd))
+    return this.hasRoom && storing.every(fits) ? null : 'OUT_OF_MEMORY'
   }
 
   /** Whether the store has memory for a further small value, or may evict others. */
@@ -205,7 +211,8 @@ export class OperationRunner {
    * need more memory than they free.
    */
   asUnit<T>(stores: boolean, run: () => T): T {
-    const isRefused = stores && this.#store.isOverdrawn(this.#hybrid.physicalMs())
+    const isRefused =
+      stores && (this.#store.isOverdrawn(this.#hybrid.physicalMs()) || this.#ownership.hasReplicaOverLimit)
     return this.#store.unit.run(isRefused ? 'refused' : 'undecided', run)
   }
 

@@ -15,6 +15,7 @@ import { slotOf } from '../../model/slot.ts'
 import type { Version } from '../../model/version.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
 import type { Context } from '../context.ts'
+import type { Writes } from '../execute/operation-runner.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { LOCK_MS } from '../options.ts'
@@ -28,7 +29,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 export class LockedEntries
   implements
     Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
-    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'>
+    Writes
 {
   readonly commands: RemoteCommands = new RemoteCommands()
   /** The declared keys, as latin1. */
@@ -171,6 +172,12 @@ export class LockedEntries
   hasRoom(): boolean {
     return true
   }
+
+  copiesHaveRoom(): boolean {
+    return true
+  }
+
+  readonly hasReplicaOverLimit = false
 
   isOverdrawn(): boolean {
     return false

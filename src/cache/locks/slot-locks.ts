@@ -136,9 +136,15 @@ export class SlotLocks {
     lock.timer = this.#context.clock.after(LOCK_MS, () => this.#release(id))
   }
 
-  #respond({ id, keys, slots, respond }: LockRequest): void {
+  /** Whether this member, or another copy of the slots, has no room for a further entry. */
+  #isFull(slots: ReadonlySet<number>): boolean {
     const { hybrid, ownership, store } = this.#context
-    const isFull = !store.hasRoom(hybrid.physicalMs())
+    return !store.hasRoom(hybrid.physicalMs()) || [...slots].some((slot) => !ownership.copiesHaveRoom(slot))
+  }
+
+  #respond({ id, keys, slots, respond }: LockRequest): void {
+    const { ownership, store } = this.#context
+    const isFull = this.#isFull(slots)
     const found = new Entry()
     const remote: Locked['remote'][number][] = []
     let bytes = 0
@@ -172,9 +178,8 @@ export class SlotLocks {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
     this.#renew(id, lock)
-    const { hybrid, store } = this.#context
-    const isFull = trials.length > 0 && !store.hasRoom(hybrid.physicalMs())
-    this.#commands.nowMs = hybrid.physicalMs()
+    const isFull = trials.length > 0 && this.#isFull(lock.slots)
+    this.#commands.nowMs = this.#context.hybrid.physicalMs()
     const responses: TrialResponse[] = []
     let leftBytes = MAX_LOCKED_BYTES
     for (const { key, earlier, commands, ...version } of trials) {

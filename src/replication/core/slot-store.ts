@@ -17,6 +17,8 @@ export interface SlotStore {
   readonly log: StoreLog | null
   readonly unit: AtomicUnit
   isOverdrawn(nowMs: number): boolean
+  readonly roomBytes: number
+  readonly isOverLimit: boolean
   readonly highestStamp: Stamp
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult
   lookUpBatch(batch: RequestBatch): void

@@ -11,6 +11,9 @@
  * replicas and get the writes that it has missed (`missed-writes.ts`). After
  * `UNREACHABLE_AFTER_MS`, or if its backlog was dropped, they are assigned its slots. Only the
  * primary decides this.
+ *
+ * A write that needs memory is refused unless all copies of its slot have room for it. Otherwise a
+ * full replica would lack the entry, and even a planned stop of the primary would lose it.
  */
 
 import assert from 'node:assert/strict'
@@ -67,6 +70,7 @@ export class Replicas {
   #epochs = 0
   /** The number of beats until the next background comparison. */
   #skippedBeats = 0
+  readonly #replaced = new Entry()
 
   constructor(context: Context) {
     this.#context = context
@@ -156,9 +160,31 @@ export class Replicas {
    * caller sets the version. `delta`: how the value follows from the previous one.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+    if (!this.#fitsAllCopies(entry, slot)) return 'full'
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
     if (outcome === 'applied') this.append(entry, slot, delta)
     return outcome
+  }
+
+  #fitsAllCopies(entry: Entry, slot: number): boolean {
+    const roomBytes = this.roomBytes(slot)
+    const { store } = this.#context
+    if (entry.bytes <= roomBytes || entry.tombstone || store.unit.admission === 'admitted') return true
+    const replaced = this.#replaced
+    const isKnown = store.peek(entry.key, entry.keyStart, entry.keyEnd, replaced, slot)
+    return isKnown && entry.bytes - replaced.bytes <= roomBytes
+  }
+
+  /**
+   * The bytes that writes may add to the fullest copy of the slot, including that of this member.
+   * `Infinity` without replicas, and if all copies may evict.
+   */
+  roomBytes(slot: number): number {
+    const replicas = this.of(slot)
+    if (replicas.length === 0) return Number.POSITIVE_INFINITY
+    let least = this.#context.store.roomBytes
+    for (let i = 0; i < replicas.length; i++) least = Math.min(least, (replicas[i] as ReplicationSender).roomBytes)
+    return Math.max(0, least)
   }
 
   /** Streams a change of a slot that this member is primary of. */

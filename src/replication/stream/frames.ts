@@ -285,6 +285,10 @@ export interface StreamAck {
   readonly observes?: boolean
   /** The replica wants to know at once how current its copies are. */
   readonly wantsHeartbeat?: boolean
+  /** `Store.roomBytes` of the replica after the acknowledged writes. Default: `Infinity`. */
+  readonly roomBytes?: number
+  /** `Store.isOverLimit` of the replica. */
+  readonly isOverLimit?: boolean
 }
 
 const WITH_ELSEWHERE = 1
@@ -292,9 +296,12 @@ const WITH_REFUSED = 2
 const OBSERVES = 4
 const WITH_AWAITED = 8
 const WANTS_HEARTBEAT = 16
+const WITH_ROOM = 32
+const OVER_LIMIT = 64
 
 export function encodeAck(ack: StreamAck): Buffer {
-  const { epoch, sequence, sentMs, status, refused, awaited, observes, wantsHeartbeat } = ack
+  const { epoch, sequence, sentMs, status, refused, awaited, observes, wantsHeartbeat, isOverLimit } = ack
+  const { roomBytes = Number.POSITIVE_INFINITY } = ack
   const writer = new ByteWriter(32)
     .u32(epoch)
     .u48(sequence)
@@ -302,14 +309,16 @@ export function encodeAck(ack: StreamAck): Buffer {
   status?.complete.encode(writer)
   const elsewhere = status === null || status.otherPrimary.size === 0 ? null : status.otherPrimary
   const parts = (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (awaited ? WITH_AWAITED : 0)
-  writer.u48(sentMs).u8(parts | (observes ? OBSERVES : 0) | (wantsHeartbeat ? WANTS_HEARTBEAT : 0))
+  const memory = (Number.isFinite(roomBytes) ? WITH_ROOM : 0) | (isOverLimit ? OVER_LIMIT : 0)
+  writer.u48(sentMs).u8(parts | memory | (observes ? OBSERVES : 0) | (wantsHeartbeat ? WANTS_HEARTBEAT : 0))
   elsewhere?.encode(writer)
   refused?.encode(writer)
   awaited?.encode(writer)
+  if (Number.isFinite(roomBytes)) writer.u48(roomBytes)
   return writer.toBuffer()
 }
 
-export function decodeAck(reader: ByteReader): StreamAck {
+export function decodeAck(reader: ByteReader): Required<StreamAck> {
   const epoch = reader.u32()
   const sequence = reader.u48()
   const complete = reader.u8() === 1 ? SlotSet.decode(reader) : null
@@ -318,6 +327,7 @@ export function decodeAck(reader: ByteReader): StreamAck {
   const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? null : SlotSet.decode(reader)
   const refused = (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader)
   const awaited = (parts & WITH_AWAITED) === 0 ? null : SlotSet.decode(reader)
+  const roomBytes = (parts & WITH_ROOM) === 0 ? Number.POSITIVE_INFINITY : reader.u48()
   const status = complete === null ? null : { complete, otherPrimary: otherPrimary ?? new SlotSet() }
   const observes = (parts & OBSERVES) !== 0
   return {
@@ -329,5 +339,7 @@ export function decodeAck(reader: ByteReader): StreamAck {
     awaited,
     observes,
     wantsHeartbeat: (parts & WANTS_HEARTBEAT) !== 0,
+    roomBytes,
+    isOverLimit: (parts & OVER_LIMIT) !== 0,
   }
 }

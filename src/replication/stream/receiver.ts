@@ -30,6 +30,7 @@ import { decodeStamp } from '../../model/stamp-codec.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, type PeerLink, sameProcess } from '../core/peers.ts'
+import type { SlotStore } from '../core/slot-store.ts'
 import { decodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
 import { ACK_DELAY_MS, FLUSH_BYTES, REFRESH_MS } from '../options.ts'
 import {
@@ -71,6 +72,8 @@ export interface ReceiverEvents {
   readonly awaited: SlotSet | null
   /** Whether this member wants to learn of all changes of keys. */
   readonly observes: boolean
+  /** Each acknowledgement reports the free memory of the store. */
+  readonly memory: Pick<SlotStore, 'roomBytes' | 'isOverLimit'>
   /** The key `buffer[start, end)` of the primary has changed. See `ChangeStream.received`. */
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void
 }
@@ -240,7 +243,7 @@ export class ReplicationReceiver {
     this.#statusDue = false
     this.#ackedMs = this.#clock.now()
     this.#acked = this.#applied
-    const { awaited, observes } = this.#events
+    const { awaited, observes, memory } = this.#events
     this.#link.send(
       encodeAck({
         epoch: this.#epoch,
@@ -251,6 +254,8 @@ export class ReplicationReceiver {
         awaited,
         observes,
         wantsHeartbeat: this.#wantsHeartbeat,
+        roomBytes: memory.roomBytes,
+        isOverLimit: memory.isOverLimit,
       }),
     )
     this.#wantsHeartbeat = false

@@ -153,6 +153,9 @@ export class ReplicationSender {
   #echo = 0
   /** The member wants to learn of all changes of keys. */
   isObserver = false
+  /** The memory of the replica, as of its latest acknowledgement. */
+  #roomBytes = Number.POSITIVE_INFINITY
+  #isOverLimit = false
   /** The member is stopping. `Replicas` sets this when it has added the replacements. */
   isLeaving = false
   /** The replica was silent for `SILENT_MS` and has not caught up since. See `noteSilence`. */
@@ -206,6 +209,19 @@ export class ReplicationSender {
   /** Whether large writes should wait for the replica. A silent replica is not waited for. */
   get isCongested(): boolean {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
+  }
+
+  /**
+   * The bytes that writes may still add to the replica. The whole backlog counts as added.
+   * `Infinity` for a silent replica, because a substitute gets its writes.
+   */
+  get roomBytes(): number {
+    return this.isSilent ? Number.POSITIVE_INFINITY : this.#roomBytes - this.backlogBytes
+  }
+
+  /** Whether the member exceeds its memory limit, and gets writes from this one. */
+  get isOverLimit(): boolean {
+    return this.#isOverLimit && !this.isSilent && this.inSyncSlots.size + this.incompleteSlots.size > 0
   }
 
   /** How much longer than `BEAT_MS` an idle stream has nothing to acknowledge, in ms. */
@@ -521,6 +537,8 @@ export class ReplicationSender {
     const sequence = ack.epoch === this.#epoch ? ack.sequence : 0
     this.lastAckMs = this.#clock.now()
     this.#echo = Math.max(this.#echo, ack.sentMs)
+    this.#roomBytes = ack.roomBytes
+    this.#isOverLimit = ack.isOverLimit
     if (!this.#resumed) {
       this.#resumed = true
       this.#sentSequence = Math.max(sequence, this.#ackedSequence)

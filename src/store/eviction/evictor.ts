@@ -314,15 +314,24 @@ export class Evictor {
     return this.#indexes.arena.spareUnits + this.#compactor.gapUnits
   }
 
+  /**
+   * The memory that is free once everything evictable is removed. Negative above the limit, and
+   * `Infinity` if all entries may be evicted.
+   */
+  get availableUnits(): number {
+    const { tombstones, volatile } = this.#indexes
+    const { scope } = this.#eviction
+    if (scope === 'all') return Number.POSITIVE_INFINITY
+    return this.#freeUnits + tombstones.units + (scope === 'volatile' ? volatile.units : 0)
+  }
+
   /** Whether `units` and the reserve are free once everything evictable is removed. */
   #mayFree(units: number): boolean {
-    const { arena, records, tombstones, volatile } = this.#indexes
-    const { scope } = this.#eviction
-    if (scope === 'all') return true
-    let evictable = tombstones.units + (scope === 'volatile' ? volatile.units : 0)
+    if (this.#eviction.scope === 'all') return true
+    const { arena, records } = this.#indexes
     const pinned = this.pinned
-    if (pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))) evictable -= arena.sizeOf(pinned)
-    return this.#freeUnits + evictable >= units + this.#reserveUnits
+    const stays = pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))
+    return this.availableUnits - (stays ? arena.sizeOf(pinned) : 0) >= units + this.#reserveUnits
   }
 
   #isPrepared(units: number): boolean {

@@ -141,6 +141,7 @@ class Member {
       awaited: null,
       observes: false,
       changed: () => {},
+      memory: { roomBytes: Number.POSITIVE_INFINITY, isOverLimit: false },
       statusFor: (session) => {
         const complete = new SlotSet()
         for (const slot of table.inSyncSet()) if (table.term(slot)?.name === session.peer.name) complete.add(slot)

@@ -496,6 +496,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'disks.test.ts',
     test: 'after a step back of all clocks, the latest volumes still win',
   },
+  'full-replica-ignored': {
+    consequence: 'a primary accepts entries that its replica cannot store, and a rolling update loses them',
+    rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.#roomBytes = ack.roomBytes', replace: '' }],
+    file: 'noeviction.test.ts',
+    test: 'a rolling update loses no key after single writes have filled the members',
+  },
   'death-not-confirmed': {
     consequence: 'a minority takes the pods of the majority out of the Service',
     rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],
