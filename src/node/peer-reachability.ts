@@ -115,7 +115,7 @@ export class PeerReachability {
       failure.reported = true
       this.#parts.logger.warn(
         { peer, address },
-        'gossip reaches a member, but its peer port does not answer: check the firewall',
+        'gossip reaches a member, but its peer port does not answer: check the firewall and any certificates',
       )
     }
   }
