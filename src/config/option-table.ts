@@ -456,7 +456,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   outputBufferLimitBytes: {
     type: { kind: 'size', min: 256 * KIB, max: GIB },
     fallback: 32 * MIB,
-    doc: 'Memory for waiting requests and unread responses of one connection. Above it, the connection is closed. Must be at least 2 x `maxValueBytes` + 256 KiB.',
+    doc: 'Memory for waiting requests and unread responses of one connection. Above it, the connection is closed. Responses can also use a reserve of at least 64MiB. Must be at least 2 x `maxValueBytes` + 256 KiB.',
     higher:
       'slow clients and subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
     lower: 'slow clients are disconnected earlier',

@@ -1,5 +1,6 @@
 /**
- * Client memory for tests of protocol servers. Default: 64 MiB for each connection and in total.
+ * Client memory for tests of protocol servers. Default: 64 MiB for each connection and in total,
+ * and no reserve.
  */
 
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
@@ -9,6 +10,6 @@ import { ClientMemory, type ClientMemoryLimits } from '../../src/protocols/conne
 const MIB = 1024 * 1024
 
 export function clientMemory(limits: Partial<ClientMemoryLimits> = {}, clock: Clock = new SystemClock()): ClientMemory {
-  const { connectionBytes = 64 * MIB, totalBytes = 64 * MIB } = limits
-  return new ClientMemory({ connectionBytes, totalBytes }, clock, SILENT)
+  const { connectionBytes = 64 * MIB, totalBytes = 64 * MIB, reserveBytes = 0 } = limits
+  return new ClientMemory({ connectionBytes, totalBytes, reserveBytes }, clock, SILENT)
 }

@@ -8,6 +8,10 @@
  *    a counter and a log line. Redis 7 calls this client eviction (`maxmemory-clients`).
  * 3. Reading pauses only while a connection waits for this member, which continues without the
  *    client. The oldest unfinished request always continues.
+ * 4. A response exists only after its request was executed, and can be larger than both limits. So
+ *    responses up to the size of a reserve do not count for their connection, and those of one
+ *    connection do not count for all. A connection gets this reserve instead of being closed. A new
+ *    response takes it from an older one, so a client that does not read cannot keep it.
  *
  * Each protocol server opens one account for each connection, and reports every change of its size.
  * The accounts are also the list of clients for Top.
@@ -50,6 +54,16 @@ export interface ClientMemoryLimits {
   readonly connectionBytes: number
   /** Limit for all connections together. */
   readonly totalBytes: number
+  /** Room for responses in addition to both limits. It exists once for all connections. */
+  readonly reserveBytes: number
+}
+
+/**
+ * The reserve for the largest response: a whole collection, the reply of a script, or a value in
+ * which JSON escapes each byte with six.
+ */
+export function reserveBytesFor(maxValueBytes: number): number {
+  return Math.max(MIN_RESERVE_BYTES, 6 * maxValueBytes)
 }
 
 /**
@@ -58,6 +72,7 @@ export interface ClientMemoryLimits {
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
+const MIN_RESERVE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
 
 export class ClientMemory {
@@ -72,6 +87,8 @@ export class ClientMemory {
   /** When a connection last continued or the first one was paused, by `Clock.now`. */
   #resumedMs = 0
   #watching: Timer | null = null
+  /** The account whose responses are in the reserve. */
+  #reserved: ClientAccount | null = null
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
@@ -114,15 +131,29 @@ export class ClientMemory {
     this.outputBytes += outputDelta
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
+    if (account === this.#reserved && account.responseBytes === 0) this.#reserved = null
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
     if (inputDelta + outputDelta + stateDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
-    if (account.bytes > connectionBytes) this.#evict(account, `this connection uses more than ${connectionBytes} bytes`)
-    while (this.inputBytes + this.outputBytes + this.#stateBytes > totalBytes) {
-      this.#evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
+    if (account.bytes - this.#reservableBytes(account) > connectionBytes)
+      this.#evict(account, `this connection uses more than ${connectionBytes} bytes`)
+    while (this.inputBytes + this.outputBytes + this.#stateBytes - this.#reservableBytes(this.#reserved) > totalBytes) {
+      const largest = this.#largest()
+      if (this.#mayReserve(largest, largest === account && outputDelta > 0)) this.#reserved = largest
+      else this.#evict(largest, `all clients use more than ${totalBytes} bytes, and this connection uses most`)
     }
     if (inputDelta > 0 && this.inputBytes > totalBytes * PAUSE_SHARE) this.#pause(account)
+  }
+
+  #reservableBytes(account: ClientAccount | null): number {
+    return account === null ? 0 : Math.min(account.responseBytes, this.limits.reserveBytes)
+  }
+
+  /** The reserve is for a connection that is large because of its responses. */
+  #mayReserve(account: ClientAccount, hasNewOutput: boolean): boolean {
+    if (account === this.#reserved || 2 * account.responseBytes <= account.bytes) return false
+    return this.#reserved === null || hasNewOutput
   }
 
   #pause(account: ClientAccount): void {
@@ -175,10 +206,16 @@ export class ClientMemory {
     client.evict(reason)
   }
 
-  /** The earliest one of several with the same size. */
+  /** Without the bytes in the reserve. The earliest one of several with the same size. */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
-    for (const account of this.#holding) if (account.bytes > (largest?.bytes ?? 0)) largest = account
+    let largestBytes = 0
+    for (const account of this.#holding) {
+      const bytes = account.bytes - (account === this.#reserved ? this.#reservableBytes(account) : 0)
+      if (bytes <= largestBytes) continue
+      largest = account
+      largestBytes = bytes
+    }
     assert(largest !== null, 'client memory is in use, and no connection uses it')
     return largest
   }
@@ -192,6 +229,8 @@ export class ClientAccount {
   inputBytes = 0
   /** Responses and messages that the client has not read. */
   outputBytes = 0
+  /** The part of `outputBytes` that stops further requests, so it cannot grow without end. */
+  responseBytes = 0
   /** Subscriptions and watched keys. */
   stateBytes = 0
   /** The connection was paused before, so it is not paused again until its input is used up. */
@@ -228,7 +267,8 @@ export class ClientAccount {
   }
 
   /** Reports the memory that the connection uses. This call may close the connection. */
-  update(inputBytes: number, outputBytes: number, stateBytes: number = 0): void {
+  update(inputBytes: number, outputBytes: number, stateBytes: number = 0, responseBytes: number = 0): void {
+    this.responseBytes = responseBytes
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes
     const stateDelta = stateBytes - this.stateBytes

@@ -450,7 +450,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     }
     this.#updateReading()
     const headBytes = this.#state === 'head' ? this.#parser.requestBytes : 0
-    this.#account.update(this.#inputBytes + headBytes + this.#body.heldBytes, this.outputBytes)
+    const { outputBytes } = this
+    this.#account.update(this.#inputBytes + headBytes + this.#body.heldBytes, outputBytes, 0, outputBytes)
   }
 
   #yield(): void {

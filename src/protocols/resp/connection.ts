@@ -119,6 +119,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #partialSinceMs = 0
   /** Bytes sent at the last check, to see whether the client reads. */
   #sentBytes = 0
+  /** Bytes that `take` has got. */
+  #takenBytes = 0
+  /** Bytes of messages, which no command has asked for, since the client last had read all. */
+  #pushedBytes = 0
 
   constructor(id: number, accepted: Socket, context: ConnectionContext) {
     const socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onData(shared, length, isFull))
@@ -218,7 +222,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.ended) return
     // The caller is the cache or the request of another client.
     try {
-      write(this.reply())
+      const reply = this.reply()
+      const start = this.#takenBytes + reply.length
+      write(reply)
+      const bytes = this.#takenBytes + reply.length - start
+      this.#pushedBytes += bytes
       this.#schedule()
     } catch (error) {
       this.session.barrier.fail(error)
@@ -391,13 +399,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const socket = this.#socket
     if (this.#state === 'closed' || socket.destroyed) return true
     this.#context.counters.bytesOut += end
+    this.#takenBytes += end
     const isFree = end > SLAB_BYTES ? this.#writeLarge(buffer, end) : this.#write(buffer, end)
     if (this.#unsentBytes > 0) {
       if (socket.writableNeedDrain) this.#throttled = true
       // Reported at once, because one message can be written to many subscribers in one event-loop
       // turn.
       this.#reportMemory()
-    }
+    } else this.#pushedBytes = 0
     return isFree
   }
 
@@ -478,6 +487,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #onDrain(): void {
     this.#throttled = false
+    this.#pushedBytes = 0
     this.#work(true)
   }
 
@@ -527,10 +537,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed') this.#account.close()
     else {
       const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
+      const outputBytes = this.#unsentBytes + this.#dispatcher.heldReplyBytes
       this.#account.update(
         inputBytes,
-        this.#unsentBytes + this.#dispatcher.heldReplyBytes,
+        outputBytes,
         this.#state === 'open' ? this.session.heldBytes : 0,
+        Math.max(0, outputBytes - this.#pushedBytes),
       )
     }
   }

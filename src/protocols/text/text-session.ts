@@ -269,7 +269,8 @@ export class TextSession implements MemoryClient, Requester {
 
   #reportMemory(): void {
     if (this.#socket.destroyed) return
-    this.#account.update(this.#reader.heldBytes + this.#waitingInput.heldBytes, this.#socket.writableLength)
+    const { writableLength } = this.#socket
+    this.#account.update(this.#reader.heldBytes + this.#waitingInput.heldBytes, writableLength, 0, writableLength)
   }
 
   /** The client sends nothing more but still receives all responses. */

@@ -24,7 +24,7 @@ function started(withTop = 3) {
   members.startAll()
   members.untilReady()
   const all = [...members.instances].slice(0, withTop).map(([self, { node, clock }]) => {
-    const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30 }, clock, SILENT)
+    const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30, reserveBytes: 0 }, clock, SILENT)
     const { calls, clusterInfo, store, samplers } = node
     const slowLog = new SlowLog()
     const refusals = new RefusalLog(clock)

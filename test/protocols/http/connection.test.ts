@@ -263,4 +263,14 @@ test('no more large responses are produced after their client has disconnected',
   assert.ok((await settled(cache)) <= executed + clients.length)
 })
 
+test('a value that grows beyond the limits of client memory by its escapes is sent', async () => {
+  const bytes = 2 * 1024 * 1024
+  const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: bytes })
+  cache.put('k', '\x01'.repeat(bytes))
+  const memory = clientMemory({ connectionBytes: 3 * bytes, totalBytes: 3 * bytes, reserveBytes: 6 * bytes })
+  const { port } = await start({ cache, clientMemory: memory })
+  const response = await fetch(`http://127.0.0.1:${port}/get/k`)
+  assert.ok((await response.text()).length > 6 * bytes)
+})
+
 test.run()

@@ -6,7 +6,7 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { HeldCache, serversOf } from './harness.ts'
+import { bulks, type Client, HeldCache, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/limits')
 
@@ -22,6 +22,7 @@ class RecordingClock extends SteppedClock {
   }
 }
 
+const MIB = 1024 * 1024
 const TOO_LARGE = '-ERR the reply would be over outputBufferLimitBytes (1048576)\r\n'
 
 function bulk(value: string): string {
@@ -89,7 +90,7 @@ test('input is paused for a client that does not read, and it gets all replies i
 })
 
 test('a subscriber that does not read is cut off at the limit, and others are not', async () => {
-  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
+  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024, reserveBytes: 64 * MIB }) })
   const slow = await server.client()
   const fast = await server.client()
   const publisher = await server.client()
@@ -103,6 +104,27 @@ test('a subscriber that does not read is cut off at the limit, and others are no
   }
   assert.is(server.resp.stats().evictedTotal, 1)
   await until(() => server.resp.stats().subscribers === 1, 'the slow one is gone')
+})
+
+const ITEM = 'v'.repeat(MIB / 2)
+
+/** A client of a server whose list `l` has 12 MiB, which is more than sockets and limits hold. */
+async function withLargeList(reserveBytes: number): Promise<Client> {
+  const server = await start({
+    cache: localCache({ maxMemoryBytes: 128 * MIB }).cache,
+    clientMemory: clientMemory({ connectionBytes: 2 * MIB, totalBytes: 2 * MIB, reserveBytes }),
+  })
+  const client = await server.client()
+  for (let length = 1; length <= 24; length++) {
+    client.send(bulks('RPUSH', 'l', ITEM))
+    await client.expect(`:${length}\r\n`)
+  }
+  return client
+}
+
+test('a client that reads gets all items of a pop that is larger than the limits of client memory', async () => {
+  const client = await withLargeList(16 * MIB)
+  await client.ask('LPOP l 100\nEXISTS l', `*24\r\n${bulk(ITEM).repeat(24)}:0\r\n`)
 })
 
 test('one command whose reply alone would be over the limit is answered with an error', async () => {
