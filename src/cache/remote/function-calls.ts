@@ -18,7 +18,7 @@ import type { Executor } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode } from '../operation.ts'
 import { encodeError, ResponseStatus, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
-import { MAX_RESPONSE_BYTES } from './remote-request.ts'
+import { MAX_EXECUTED_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 const REQUEST = struct({
@@ -99,7 +99,7 @@ export class FunctionCalls {
       const runUnit = (operations: OperationRunner): void => this.#runUnit(operations, { origin, stores, run })
       this.#executor.runFunction(runUnit, slot, ack as AckMode, confirmMs, timing, (error) => {
         if (error !== null) respond(encodeError(error, timing))
-        else if (result.length > MAX_RESPONSE_BYTES)
+        else if (result.length > MAX_EXECUTED_BYTES)
           fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
         else
           respond(

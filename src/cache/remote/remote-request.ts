@@ -39,6 +39,11 @@ import {
  * and it is well below the largest message.
  */
 export const MAX_RESPONSE_BYTES = 33 * 1024 * 1024
+/**
+ * Limit for results whose size is known only after they were executed, such as the items of a pop.
+ * They are lost above it, so it is as close to the largest message as its other fields allow.
+ */
+export const MAX_EXECUTED_BYTES = 63 * 1024 * 1024
 
 export type Respond = (response: Buffer) => void
 
@@ -187,7 +192,7 @@ export function peerRequest(
     const countAt = out.length
     let count = 0
     out.u32(0)
-    let roomBytes = MAX_RESPONSE_BYTES - bytes
+    let roomBytes = MAX_EXECUTED_BYTES - bytes
     const each: OnOutcome = (index, outcome) => {
       const { entry } = outcome
       const resultBytes =

@@ -103,6 +103,11 @@ export class ClientMemory {
     this.#logger = logger
   }
 
+  /** The largest response that is worth building. */
+  get maxResponseBytes(): number {
+    return Math.max(this.limits.connectionBytes, this.limits.reserveBytes)
+  }
+
   open(client: MemoryClient): ClientAccount {
     const account = new ClientAccount(this, client)
     this.#open.add(account)

@@ -195,7 +195,7 @@ export class RespServer {
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
     this.#scripts = new ScriptCache(options.cache, options.clock)
-    this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
+    this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.maxResponseBytes)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
     this.#scriptRunner = new ScriptRunner({
@@ -206,7 +206,7 @@ export class RespServer {
       atomic: this.#atomic,
       logger: options.logger,
       session: (user) => scriptSession(this.#context.server, options.cache, user),
-      maxReplyBytes: options.clientMemory.limits.connectionBytes,
+      maxReplyBytes: options.clientMemory.maxResponseBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
@@ -339,7 +339,8 @@ export class RespServer {
       waiters: this.#waiters,
       logger,
       clientMemory,
-      maxReplyBytes: clientMemory.limits.connectionBytes,
+      maxManyBytes: clientMemory.limits.connectionBytes,
+      maxReplyBytes: clientMemory.maxResponseBytes,
       commandStats: this.#commandStats,
       requestPool: this.#requestPool,
       nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),

@@ -24,6 +24,7 @@ class RecordingClock extends SteppedClock {
 
 const MIB = 1024 * 1024
 const TOO_LARGE = '-ERR the reply would be over outputBufferLimitBytes (1048576)\r\n'
+const LEFT_OUT = '-ERR the command was executed, but the reply would be over the limit of 1048576 bytes\r\n'
 
 function bulk(value: string): string {
   return `$${value.length}\r\n${value}\r\n`
@@ -127,6 +128,15 @@ test('a client that reads gets all items of a pop that is larger than the limits
   await client.ask('LPOP l 100\nEXISTS l', `*24\r\n${bulk(ITEM).repeat(24)}:0\r\n`)
 })
 
+test('LMPOP, a script and EXEC return replies that are larger than the output limit', async () => {
+  const items = `*24\r\n${bulk(ITEM).repeat(24)}`
+  const client = await withLargeList(16 * MIB)
+  await client.ask('COPY l a\nCOPY l b', ':1\r\n:1\r\n')
+  await client.ask('LMPOP 1 a LEFT COUNT 100', `*2\r\n${bulk('a')}${items}`)
+  await client.ask(`EVAL "return redis.call('LPOP', KEYS[1], 6)" 1 b`, `*6\r\n${bulk(ITEM).repeat(6)}`)
+  await client.ask('MULTI\nLRANGE l 0 -1\nDEL l\nEXEC', `+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n${items}:1\r\n`)
+})
+
 test('one command whose reply alone would be over the limit is answered with an error', async () => {
   const server = await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }) })
   const client = await server.client()
@@ -147,12 +157,12 @@ test('EXEC answers what fits, and an error for each value that does not', async 
   await client.expect('+OK\r\n')
   await client.ask(
     `MULTI\nGET k\nGET k\nGET k\nMGET a k\nSET a 1\nGET a\nEXEC\nGET a`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n${bulk(value).repeat(2)}${TOO_LARGE.repeat(2)}+OK\r\n$1\r\n1\r\n$1\r\n1\r\n`,
+    `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n${bulk(value).repeat(2)}${LEFT_OUT.repeat(2)}+OK\r\n$1\r\n1\r\n$1\r\n1\r\n`,
   )
   // SINTER needs all results together.
   await client.ask(
     `MULTI\nSINTER s\nGET k\nGET k\nGET k\nSET a 2\nEXEC\nGET a`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n*0\r\n${bulk(value).repeat(2)}${TOO_LARGE}+OK\r\n$1\r\n2\r\n`,
+    `+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n*0\r\n${bulk(value).repeat(2)}${LEFT_OUT}+OK\r\n$1\r\n2\r\n`,
   )
 })
 
@@ -165,7 +175,7 @@ test('commands in EXEC that are not cache operations share its limit', async () 
   assert.ok(fitting > 1 && fitting < 19)
   await client.ask(
     `MULTI\n${'COMMAND\n'.repeat(20)}PING\nEXEC\nPING`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(21)}*21\r\n${commands.repeat(fitting)}${TOO_LARGE.replace('1048576', '262144').repeat(20 - fitting)}+PONG\r\n+PONG\r\n`,
+    `+OK\r\n${'+QUEUED\r\n'.repeat(21)}*21\r\n${commands.repeat(fitting)}${LEFT_OUT.replace('1048576', '262144').repeat(20 - fitting)}+PONG\r\n+PONG\r\n`,
   )
 })
 
@@ -177,7 +187,7 @@ test('a reply that grows over the limit is an error, and the connection stays op
   for (let from = 60; from < 300; from += 60) {
     await client.ask(`MSET${Array.from({ length: 60 }, (_, i) => ` ${name}${from + i} v`).join('')}`, '+OK\r\n')
   }
-  await client.ask('KEYS *\nPING', `${TOO_LARGE.replace('1048576', '262144')}+PONG\r\n`)
+  await client.ask('KEYS *\nPING', `${LEFT_OUT.replace('1048576', '262144')}+PONG\r\n`)
   assert.is(server.resp.stats().evictedTotal, 0)
 })
 

@@ -45,9 +45,14 @@ export function entryBytes(entry: Entry | null): number {
   return FRAME_BYTES + (entry === null ? 0 : entry.bytes)
 }
 
-/** Replaces a reply that exceeds the output limit. */
+/** Replaces the values of a read of many keys if they exceed the output limit. */
 export function replyTooLarge(limitBytes: number): string {
   return `ERR the reply would be over outputBufferLimitBytes (${limitBytes})`
+}
+
+/** Replaces the reply of a command that may have written. */
+export function replyLeftOut(limitBytes: number): string {
+  return `ERR the command was executed, but the reply would be over the limit of ${limitBytes} bytes`
 }
 
 /**

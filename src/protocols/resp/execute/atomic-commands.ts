@@ -19,7 +19,7 @@ import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import { errorText, replyLeftOut, writeCacheError } from '../commands/outcome-reply.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -162,7 +162,7 @@ export class AtomicCommands {
       }
       let one = Buffer.from(reply.toBuffer())
       if (bytes + one.length > this.#maxReplyBytes) {
-        reply.writer.error(replyTooLarge(this.#maxReplyBytes))
+        reply.writer.error(replyLeftOut(this.#maxReplyBytes))
         one = Buffer.from(reply.toBuffer())
       }
       bytes += one.length

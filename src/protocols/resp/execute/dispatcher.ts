@@ -26,7 +26,7 @@ import type {
 } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import { errorText, outcomeBytes, replyLeftOut, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
 import { denialOf } from '../commands/permissions.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
@@ -60,7 +60,9 @@ export interface DispatcherContext extends PipelineContext {
    * itself and for each of its keys.
    */
   readonly maxTransactionBytes: number
-  /** Limit for one reply, equal to the output limit of a connection. */
+  /** Limit for the keys and values of a command such as MGET: the output limit of a connection. */
+  readonly maxManyBytes: number
+  /** Limit for a reply that is collected before it is sent. A whole collection fits. */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands
   /** For commands that wait for changes of their keys. */
@@ -490,10 +492,10 @@ export class Dispatcher {
       this.#pipeline.begin(command, args, silent)
     } else if (action.kind === 'many') {
       this.#commandStats.count(command.id)
-      const { maxReplyBytes, maxTransactionBytes } = this.#context
+      const { maxManyBytes, maxTransactionBytes } = this.#context
       // A unit runs without a pause, so the limit for transactions applies too.
       const unitBytes = maxTransactionBytes * (action.atomic ? 1 : PLAIN_UNIT_FACTOR)
-      checkKeyCount(command, args, action.atomic || command.writes ? Math.min(maxReplyBytes, unitBytes) : maxReplyBytes)
+      checkKeyCount(command, args, action.atomic || command.writes ? Math.min(maxManyBytes, unitBytes) : maxManyBytes)
       if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
       else this.#many(action, command.writes, args, silent, 0)
     } else if (action.kind === 'atomic') {
@@ -509,11 +511,11 @@ export class Dispatcher {
 
   /** Executes the first keys of a command in batches, and the remaining ones as operations. */
   #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
-    const { keyBatch, maxReplyBytes } = this.#context
+    const { keyBatch, maxManyBytes } = this.#context
     const writes = access === 'set'
     const executed = keyBatch.execute(this.#cache, args, access, this.#session.protocol, this.#session.readStaleMs)
     if (writes && executed > 0) this.#session.writes(this.#cache)
-    if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxReplyBytes)
+    if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxManyBytes)
       action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)
     else if (executed === 0 || isSharded(this.#cache.database)) this.#many(action, writes, args, false, executed)
     else {
@@ -528,7 +530,7 @@ export class Dispatcher {
    * in parallel. The key batch has just read the first `executed` keys.
    */
   #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
-    const { keyBatch, maxReplyBytes } = this.#context
+    const { keyBatch, maxManyBytes } = this.#context
     const batched = executed > 0 ? keyBatch.takeValues() : undefined
     let held = executed > 0 ? keyBatch.heldBytes : 0
     const operations = action.prepare(args, this.#cache.limits).slice(executed)
@@ -537,10 +539,10 @@ export class Dispatcher {
     let later: DeferredReply | null = null
     let finished = false
     const save = (index: number, outcome: Outcome): void => {
-      if (this.#closed || held > maxReplyBytes) return
+      if (this.#closed || held > maxManyBytes) return
       try {
         held += outcomeBytes(outcome)
-        if (held > maxReplyBytes) outcomes.fill(null)
+        if (held > maxManyBytes) outcomes.fill(null)
         else outcomes[index] = copyOutcome(outcome)
       } catch (fault) {
         this.#session.barrier.fail(fault)
@@ -551,7 +553,7 @@ export class Dispatcher {
       if (this.#closed) return
       try {
         const reply = later === null ? this.#writerFor(silent) : later.reply
-        if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
+        if (error === null && held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
         else if (error === null) action.writeReply(reply, outcomes, args, batched)
         else reply.error(errorText(error, operation, partly))
         later?.finish()
@@ -624,7 +626,7 @@ export class Dispatcher {
         // A command that failed after `later` already has its reply.
         if (this.#closed || this.#deferred !== later) return
         this.#deferred = null
-        if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyTooLarge(maxReplyBytes))
+        if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyLeftOut(maxReplyBytes))
         else collector.moveTo(this.#output.reply())
         this.#traceEnd()
         this.refresh()

@@ -9,8 +9,8 @@
  * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
  * their reply is due, so after the unit. Only the few that `divides` names end a unit.
  *
- * Values that would make the reply larger than the limit of a connection are left out: an error
- * takes their place.
+ * Values that would make the reply larger than `maxReplyBytes` are left out: an error takes their
+ * place.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
@@ -23,7 +23,7 @@ import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-opera
 import type { SavedOutcome, SessionCommand } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { CROSS_SLOT, errorText, outcomeBytes, replyTooLarge } from '../commands/outcome-reply.ts'
+import { CROSS_SLOT, errorText, outcomeBytes, replyLeftOut } from '../commands/outcome-reply.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -262,7 +262,7 @@ export class TransactionRun {
     const reply = this.#reply
     if (error !== null) this.#replies.set(index, () => reply.error(errorText(error, Op.Get)))
     else if (bytes.length > SMALL_REPLY_BYTES && this.#held + bytes.length > this.#maxHeldBytes)
-      this.#replies.set(index, () => reply.error(replyTooLarge(this.#options.maxReplyBytes)))
+      this.#replies.set(index, () => reply.error(replyLeftOut(this.#options.maxReplyBytes)))
     else {
       this.#held += bytes.length
       this.#replies.set(index, () => reply.encoded(bytes, script !== undefined))
@@ -276,7 +276,7 @@ export class TransactionRun {
     this.#options.runDirect(queued, part.reply, () => {
       this.#reply.protocol = part.reply.protocol
       if (part.bytes > roomBytes) {
-        this.#reply.error(replyTooLarge(this.#options.maxReplyBytes))
+        this.#reply.error(replyLeftOut(this.#options.maxReplyBytes))
       } else {
         this.#held += part.bytes
         part.moveTo(this.#reply)
@@ -349,7 +349,7 @@ export class TransactionRun {
       const partly = outcomes.slice(from, to).some((outcome) => outcome?.written)
       this.#reply.error(errorText(error, operations[from]?.code ?? Op.Get, partly))
     } else if (lost.size > 0 && isAnyOf(lost, from, to)) {
-      this.#reply.error(replyTooLarge(this.#options.maxReplyBytes))
+      this.#reply.error(replyLeftOut(this.#options.maxReplyBytes))
     } else if (action.kind === 'many') {
       action.writeReply(this.#reply, outcomes.slice(from, to), member.args)
     } else if (action.kind === 'one') {
