@@ -20,6 +20,11 @@ import { StringReader, writeNull, writeString } from './item-encoding.ts'
  */
 export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
+/** Limit for the reply to a pop. It must fit into a message between members, and reach a client. */
+const MAX_POPPED_BYTES = 60 * 1024 * 1024
+/** The most by which a string is longer in a reply than in the results. */
+export const STRING_FRAME_BYTES = 7
+
 export interface CollectionCommand {
   readonly kind: CollectionKind
   /** What observers are told of a change: see `model/key-event.ts`. `null` for a read. */
@@ -48,6 +53,8 @@ export class Call {
   event: EventCode = EventCode.Merged
   /** The command that replicas execute instead, or `null`. */
   effect: Buffer | null = null
+  /** The primary has executed the command, so no client gets the results. */
+  protected isRepeated = false
   /** For new items. */
   readonly item: ByteWriter = new ByteWriter()
 
@@ -58,6 +65,14 @@ export class Call {
 
   addNull(): void {
     writeNull(this.results)
+  }
+
+  /**
+   * Whether the results, with `frameBytes` more, are too long for a reply. A pop asks before it
+   * removes its items: millions of short ones are several times as long there.
+   */
+  isTooLongToPop(frameBytes: number): boolean {
+    return this.results.length + frameBytes > MAX_POPPED_BYTES && !this.isRepeated
   }
 }
 

@@ -3,9 +3,10 @@
  * from the end: -1 is the last element.
  */
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
+import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
-import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { type Call, type CollectionCommand, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
 import { stringEnd, writeString } from './item-encoding.ts'
 import { LEAF_BYTES } from './sequence.ts'
 
@@ -78,17 +79,18 @@ function returnItem({ collection, results }: Call): void {
   results.raw(collection.buffer, at, at + itemBytes)
 }
 
-function popLeft(call: Call): null {
+function popLeft(call: Call): ErrorCode | null {
   const { items, length } = call.collection
   const count = Math.min(length, poppedCount(call))
   if (count === 0) return null
   items.first()
   for (let i = 0; i < count; i++, items.next()) returnItem(call)
+  if (call.isTooLongToPop(count * STRING_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
   items.first()
   return removeItems(call, count)
 }
 
-function popRight(call: Call): null {
+function popRight(call: Call): ErrorCode | null {
   const { items, length } = call.collection
   const count = Math.min(length, poppedCount(call))
   if (count === 0) return null
@@ -102,6 +104,7 @@ function popRight(call: Call): null {
   for (let i = 0; i < count; i++, items.next()) positions.push(items.at)
   const { buffer } = call.collection
   for (const at of positions.reverse()) call.results.raw(buffer, at, stringEnd(buffer, at))
+  if (call.isTooLongToPop(count * STRING_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
   items.seek(length - count)
   return removeItems(call, count)
 }

@@ -71,7 +71,12 @@ export class CommandRunner extends Call {
    * only the expiry has changed. Returns false if that is not possible.
    */
   follow({ command, start, end }: Delta, found: Entry): boolean {
-    if (start < end) return this.run(command, start, end, found) === null && this.changed
+    if (start < end) {
+      this.isRepeated = true
+      const error = this.run(command, start, end, found)
+      this.isRepeated = false
+      return error === null && this.changed
+    }
     this.collection.open(found.value, found.valueStart, found.valueEnd)
     return isCollection(found.kind)
   }

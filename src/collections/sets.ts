@@ -5,7 +5,8 @@ import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
-import { type Call, readRow, writeRow } from './call.ts'
+import { type Call, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
+import { stringEnd } from './item-encoding.ts'
 import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const SetCommand = codes('SetCommand', {
@@ -60,7 +61,11 @@ function hasMembers(call: Call): null {
 function popMembers(call: Call): ErrorCode | null {
   const error = randomItems(call)
   if (error !== null || call.results.length === 0) return error
-  const effect = Buffer.concat([Buffer.of(SetCommand.Remove), call.results.view()])
+  const popped = call.results.view()
+  let frameBytes = 0
+  for (let at = 0; at < popped.length; at = stringEnd(popped, at)) frameBytes += STRING_FRAME_BYTES
+  if (call.isTooLongToPop(frameBytes)) return 'MESSAGE_TOO_LARGE'
+  const effect = Buffer.concat([Buffer.of(SetCommand.Remove), popped])
   call.args.over(effect, 1, effect.length)
   call.effect = effect
   return removeItems(call)

@@ -285,6 +285,9 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
   items.remove(to - from)
 }
 
+/** The most by which a member and its score, as text, are longer in a reply than in the results. */
+const SCORED_FRAME_BYTES = 34
+
 const REMOVE_EVENTS: readonly number[] = [
   EventCode.SortedSetRemoveByRank,
   EventCode.SortedSetRemoveByScore,
@@ -314,6 +317,7 @@ export const SORTED_SET_COMMANDS = tableOf(SortedSetCommand, {
     const range = rangeOf(call)
     if ((range.options & RangeOption.Reversed) !== 0) call.event = EventCode.SortedSetPopMax
     returnRange(call, range)
+    if (call.isTooLongToPop(call.count * SCORED_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
     call.changed = call.count > 0
     if (call.changed) removeRange(call, range)
     return null

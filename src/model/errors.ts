@@ -185,7 +185,7 @@ export const ERRORS = {
     'ERR',
     GRPC_RESOURCE_EXHAUSTED,
     'no',
-    'The transaction or its response is too large for one message between members.',
+    'The transaction or the response is too large for one message.',
   ),
   PARTITIONED: row(
     503,

@@ -13,6 +13,7 @@ import {
 } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { type CollectionKind, ValueKind } from '../../src/model/item.ts'
 
@@ -212,6 +213,20 @@ test('unused bytes never bring a collection over its limit, whatever the steps o
       entry.setValue(buffer, start, end)
     }
   }
+})
+
+test('a pop whose reply would be too long removes nothing, but a replica follows its primary', () => {
+  const items = 8_000_000
+  const runner = new CommandRunner()
+  const push = Buffer.concat([Buffer.of(ListCommand.PushRight), Buffer.alloc(items)])
+  assert.is(runner.run(push, 0, push.length, null), null)
+  const { buffer, start, end } = runner.collection
+  const list = new Entry().setValue(Buffer.from(buffer.subarray(start, end)))
+  list.kind = ValueKind.List
+  const pop = command(ListCommand.PopLeft, [String(items)])
+  assert.is(runner.run(pop, 0, pop.length, list), 'MESSAGE_TOO_LARGE')
+  assert.is(new Collection().open(list.value, list.valueStart, list.valueEnd).length, items)
+  assert.ok(runner.follow(Object.assign(new Delta(), { command: pop, start: 0, end: pop.length }), list))
 })
 
 test.run()
