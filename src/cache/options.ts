@@ -80,8 +80,9 @@ export const LOCK_MS = 1000
 export const MAX_LOCK_WAIT_MS = 2000
 export const MAX_WAITING_LOCKS = 1000
 /**
- * Limits for the keys of one transaction, and for its entries at one primary. Higher: more memory
- * at the member that runs it.
+ * Limits for the keys of one transaction, and for its entries at one primary in addition to two
+ * values of `maxValueBytes`: the source and the target of a RENAME. The results of one trial have
+ * the second limit too. Higher: more memory at the member that runs it.
  */
 export const MAX_LOCKED_KEYS = 10_000
 export const MAX_LOCKED_BYTES = 8 * 1024 * 1024

@@ -22,7 +22,11 @@ export class CacheCluster {
   readonly owners: (string | null)[]
 
   /** `zones`: by name. */
-  constructor(names: readonly string[] = NAMES, zones: Readonly<Record<string, string>> = {}) {
+  constructor(
+    names: readonly string[] = NAMES,
+    zones: Readonly<Record<string, string>> = {},
+    maxValueBytes: number = 1024,
+  ) {
     this.owners = Array.from({ length: SLOT_COUNT }, (_, slot) => names[slot % names.length] as string)
     for (const [i, name] of names.entries()) {
       const member = new FakeMember(name, this.network)
@@ -38,7 +42,7 @@ export class CacheCluster {
         calls: member,
         clusterInfo: { ...singleMemberInfo(name), zones: () => ({ neighbours, distant }) },
         name: () => name,
-        limits: { maxKeyBytes: 64, maxValueBytes: 1024 },
+        limits: { maxKeyBytes: 64, maxValueBytes },
         forwardTimeoutMs: TIMEOUT_MS,
       })
       this.caches.set(name, cache)

@@ -31,6 +31,7 @@ import {
   MAX_LOCKED_BYTES,
   MAX_LOCKED_KEYS,
   MAX_WAITING_LOCKS,
+  MAX_WRITTEN_BYTES,
 } from '../options.ts'
 import {
   LOCK,
@@ -143,7 +144,9 @@ export class SlotLocks {
   }
 
   #respond({ id, keys, slots, respond }: LockRequest): void {
-    const { ownership, store } = this.#context
+    const { limits, ownership, store } = this.#context
+    // The entries must fit into one message, as the writes must.
+    const maxBytes = Math.min(MAX_LOCKED_BYTES + 2 * limits.maxValueBytes, MAX_WRITTEN_BYTES)
     const isFull = this.#isFull(slots)
     const found = new Entry()
     const remote: Locked['remote'][number][] = []
@@ -156,7 +159,7 @@ export class SlotLocks {
         return []
       }
       bytes += found.bytes
-      return bytes > MAX_LOCKED_BYTES ? [] : [found.copy()]
+      return bytes > maxBytes ? [] : [found.copy()]
     }
     const entries = keys.flatMap(copyOf)
     // Writes of the transaction check and end the leases of their keys.
@@ -166,10 +169,10 @@ export class SlotLocks {
       return version === null ? [] : [{ key, ...version }]
     })
     const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, remote, leases, missing, behind, isFull })
+    if (bytes <= maxBytes) respond({ entries, remote, leases, missing, behind, isFull })
     else {
       this.#release(id)
-      respond(tooLarge('entries', MAX_LOCKED_BYTES))
+      respond(tooLarge('entries', maxBytes))
     }
   }
 

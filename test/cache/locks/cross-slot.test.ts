@@ -63,6 +63,28 @@ test('RENAME and COPY move an entry between members with its expiry', () => {
   assert.is(missing.state, 'KEY_NOT_FOUND')
 })
 
+test('RENAME and COPY replace a value of maxValueBytes with another one', () => {
+  const bytes = 8 * 1024 * 1024
+  const cluster = new CacheCluster(['a', 'b', 'c'], {}, bytes)
+  const [one, two] = keysOfAll(cluster)
+  const keys = Array.from({ length: 100 }, (_, i) => `other-${i}`)
+  const near = keys.find(
+    (key) => cluster.ownerOf(key).name === 'a' && slotOf(Buffer.from(key)) !== slotOf(Buffer.from(one)),
+  ) as string
+  const value = 'v'.repeat(bytes)
+  for (const operation of [
+    setOf(one, value),
+    setOf(near, 'w'.repeat(bytes)),
+    operationOf(Op.Rename, one, near),
+    operationOf(Op.Copy, near, two),
+  ]) {
+    const asked = ask(cluster.cache('c'), operation)
+    cluster.clock.advance(50)
+    assert.is(asked.state, 'done')
+  }
+  assert.ok(read(cluster, two) === value)
+})
+
 test('a requirement that is not met leaves all members unchanged', () => {
   const cluster = new CacheCluster()
   const [one, two, three] = keysOfAll(cluster)
