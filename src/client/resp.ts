@@ -32,13 +32,15 @@ const MAX_DEPTH = 8
 const CR = 0x0d
 const LF = 0x0a
 const LINE_END_BYTES = 2
+/** The type, length, version and checksum around a dumped string. */
+const DUMP_FRAME_BYTES = 16
 const EMPTY = Buffer.alloc(0)
 const INTEGER = /^[+-]?\d{1,19}$/
 const LENGTH = /^(?:-1|\d{1,10})$/
 
 export interface Payload {
   readonly bytes: Buffer
-  /** Length of the longest argument. */
+  /** Length of the longest argument. For RESTORE, without the bytes that DUMP adds to a value. */
   readonly longestBytes: number
 }
 
@@ -53,11 +55,12 @@ export function encodeCommands(commands: readonly (readonly Argument[])[]): Payl
   for (const command of commands) {
     if (command.length === 0) throw new TypeError('a command needs at least its name')
     bytes += headBytes(command.length)
+    const frameBytes = isRestore(command[0]) ? DUMP_FRAME_BYTES : 0
     for (const argument of command) {
       const word = wordOf(argument)
       const length = typeof word === 'string' ? Buffer.byteLength(word) : word.byteLength
       words.push({ word, length })
-      longestBytes = Math.max(longestBytes, length)
+      longestBytes = Math.max(longestBytes, length - frameBytes)
       bytes += headBytes(length) + length + LINE_END_BYTES
     }
   }
@@ -76,6 +79,10 @@ export function encodeCommands(commands: readonly (readonly Argument[])[]): Payl
     }
   }
   return { bytes: encoded, longestBytes }
+}
+
+function isRestore(name: Argument | undefined): boolean {
+  return typeof name === 'string' && name.length === 'RESTORE'.length && name.toUpperCase() === 'RESTORE'
 }
 
 function wordOf(argument: Argument): string | Uint8Array {

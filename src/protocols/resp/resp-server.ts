@@ -354,6 +354,8 @@ export class RespServer {
       counters: this.#counters,
       parserLimits: {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
+        // The buffer of a command can have twice its size.
+        maxPayloadBytes: Math.floor(clientMemory.limits.connectionBytes / 2) - maxKeyBytes - REQUEST_OVERHEAD_BYTES,
         maxRequestBytes: Math.max(maxRequestBytes, maxValueBytes + maxKeyBytes + REQUEST_OVERHEAD_BYTES),
       },
       idleTimeoutMs: () => this.#limits.idleTimeoutMs,

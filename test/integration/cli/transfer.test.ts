@@ -88,7 +88,7 @@ test('a collection larger than an argument is stored in parts, and a key over th
 })
 
 test('a set or hash that is stored in parts needs about as much memory as before', async () => {
-  const [from, to] = [await Peer.jackdaw(), await Peer.jackdaw({ maxValueBytes: 16_384 })]
+  const [from, to] = [await Peer.jackdaw(), await Peer.jackdaw({ maxValueBytes: 16_384, connectionBytes: 300_000 })]
   try {
     for (let part = 0; part < 200; part++) {
       const items = Array.from({ length: 50 }, (_, i) => `${part} ${i} ${'x'.repeat(30)}`)

@@ -167,7 +167,7 @@ export interface AtomicCommand {
     args: Arguments,
     execute: Execute,
     reply: ReplyWriter,
-    cache: Pick<Cache, 'cluster' | 'database'>,
+    cache: Pick<Cache, 'cluster' | 'database' | 'limits'>,
   ) => void
   /**
    * For a command that blocks while its reply is null: how long at most. 0 for no limit, and

@@ -25,6 +25,8 @@ import { splitWords } from './inline.ts'
 export interface ParserLimits {
   /** Limit for one argument. */
   readonly maxBulkBytes: number
+  /** Limit for the payload of RESTORE, which is longer than its value. Default: `maxBulkBytes`. */
+  readonly maxPayloadBytes?: number
   /** Limit for a whole command. */
   readonly maxRequestBytes: number
 }
@@ -44,6 +46,9 @@ const MAX_ARGUMENTS = 1024 * 1024
 const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
 /** Limit for an inline command. */
 const MAX_LINE_BYTES = 64 * 1024
+
+/** The position of the payload in RESTORE. */
+const PAYLOAD_AT = 3
 
 const LF = 0x0a
 const CR = 0x0d
@@ -285,9 +290,8 @@ export class Parser {
     if (length < 0) return this.#fail('invalid bulk length')
     if (this.refusal === null) {
       const { maxBulkBytes, maxRequestBytes } = this.#limits
-      if (length > maxBulkBytes)
-        this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
-      else if (this.#position - this.#unreadStart + length > maxRequestBytes)
+      if (length > maxBulkBytes) this.#checkLongArgument(length)
+      if (this.refusal === null && this.#position - this.#unreadStart + length > maxRequestBytes)
         this.#refuse(`the command is over ${maxRequestBytes} bytes (maxBodyBytes)`)
     }
     this.#bulkBytes = length
@@ -296,6 +300,15 @@ export class Parser {
     this.#bulkBytes += 2
     this.#skippedBytes += length
     return this.#skippedBytes > MAX_SKIPPED_BYTES ? this.#fail('invalid bulk length') : COMMAND
+  }
+
+  /** Refuses an argument over `maxBulkBytes`, unless it is a payload within its own limit. */
+  #checkLongArgument(length: number): void {
+    const { maxBulkBytes, maxPayloadBytes = maxBulkBytes } = this.#limits
+    if (this.args.count !== PAYLOAD_AT || !this.args.is(0, 'RESTORE'))
+      this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
+    else if (length > maxPayloadBytes)
+      this.#refuse(`the payload has ${length} bytes, over the limit of ${maxPayloadBytes}`)
   }
 
   #refuse(reason: string): void {

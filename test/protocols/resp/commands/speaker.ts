@@ -127,7 +127,11 @@ export class Speaker {
       ack: AckMode.Local,
       requester: null,
       origin: '',
-      run: (execute) => executeCommand({ action }, args, execute, reply, { cluster: { alone: this.alone } } as Cache),
+      run: (execute) =>
+        executeCommand({ action }, args, execute, reply, {
+          cluster: { alone: this.alone },
+          limits: cache.limits,
+        } as Cache),
       encode: () => NO_BYTES,
       onResult: () => {},
       done: () => {},

@@ -14,7 +14,7 @@ const PAYLOAD_AT = 3
 const OPTIONS_AT = 4
 const MAX_FREQUENCY = 255
 
-const restore: AtomicCommand['run'] = (args, execute, reply) => {
+const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   let replaces = false
   let unit = MILLISECONDS_FROM_NOW
   for (let i = OPTIONS_AT; i < args.count; i++) {
@@ -31,16 +31,16 @@ const restore: AtomicCommand['run'] = (args, execute, reply) => {
   if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
   const payload = args.bytes(PAYLOAD_AT)
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
-  const { kind, value } = load(payload)
+  const { kind, value } = load(payload, cache.limits.maxValueBytes)
   on(operation, Op.Set, args, 1).setValue(value).kind = kind
   if (ttl > 0) setExpiry(operation, args, TTL_AT, unit, 'restore')
   execute(operation)
   reply.ok()
 }
 
-function load(payload: Buffer): LoadedValue {
+function load(payload: Buffer, maxItemBytes: number): LoadedValue {
   try {
-    return loadValue(payload)
+    return loadValue(payload, maxItemBytes)
   } catch (error) {
     if (error instanceof MalformedError) throw new ReplyError('ERR Bad data format')
     throw error

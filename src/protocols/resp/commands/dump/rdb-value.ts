@@ -141,10 +141,10 @@ export interface LoadedValue {
 
 /**
  * Reads a dumped value, up to the largest collection. Throws `MalformedError`, and `ReplyError` for
- * too many items and for consumer groups. O(n).
+ * too many items, for an item over `maxItemBytes` and for consumer groups. O(n).
  */
-export function loadValue(payload: Buffer): LoadedValue {
-  const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
+export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION_BYTES): LoadedValue {
+  const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES), maxItemBytes)
   const type = loader.reader.u8()
   const loaded: LoadedValue =
     type === TYPE_STRING ? { kind: ValueKind.String, value: loader.string() } : loader.collection(type)
@@ -159,9 +159,11 @@ class ValueLoader {
   /** Bytes that the strings may still have. Compressed ones are much longer than the payload. */
   #bytesLeft = MAX_COLLECTION_BYTES
   #itemsLeft = MAX_LOADED_ITEMS
+  readonly #maxItemBytes: number
 
-  constructor(reader: ByteReader) {
+  constructor(reader: ByteReader, maxItemBytes: number) {
     this.reader = reader
+    this.#maxItemBytes = maxItemBytes
   }
 
   collection(type: number): LoadedValue {
@@ -225,7 +227,10 @@ class ValueLoader {
     let next = stream.next()
     for (; !next.done; next = stream.next()) {
       fields.reset()
-      for (const word of next.value.fields) writeString(fields, word)
+      for (const word of next.value.fields) {
+        this.#checkItem(word.length)
+        writeString(fields, word)
+      }
       writeString(entries, streamId(next.value.ms, next.value.sequence))
       writeString(entries, fields.view())
     }
@@ -280,7 +285,13 @@ class ValueLoader {
 
   readonly #add = (bytes: Buffer, start: number, end: number): void => {
     this.#countItem()
+    this.#checkItem(end - start)
     writeString(this.#items, bytes, start, end)
+  }
+
+  #checkItem(bytes: number): void {
+    if (bytes > this.#maxItemBytes)
+      throw new ReplyError(`ERR an item has ${bytes} bytes, over the limit of ${this.#maxItemBytes} (maxValueBytes)`)
   }
 
   #countItem(): void {
