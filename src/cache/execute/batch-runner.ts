@@ -133,6 +133,7 @@ export class BatchRunner {
     for (let i = 0; i < count; i++) {
       const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= LARGE_BYTES
       if (isLarge || !ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
+      if (!ownership.copiesHaveRoom(slot[i] as number)) return false
     }
     return store.unit.run('undecided', () => {
       for (let i = 0; i < count; i++) {

@@ -185,6 +185,22 @@ test('a batch stops before a write that does not fit into memory', () => {
   assert.is(one.cache.stats().setsTotal, stored)
 })
 
+test('a batch that is one unit writes nothing if a replica has no room', () => {
+  const { cache, member } = setting()
+  const replies: BatchResponses = { bulk: () => {}, nil: () => {}, ok: () => {} }
+  const executed = (): number => {
+    const run = runOf([
+      ['a', '1'],
+      ['b', '2'],
+    ])
+    run.isUnit = true
+    return cache.executeBatch(run, replies, () => {})
+  }
+  assert.is(executed(), 2)
+  member.copiesHaveRoom = () => false
+  assert.is(executed(), 0)
+})
+
 test('a batch executes operations between reads and writes, and stops before one that fails', () => {
   const one = setting()
   const run = runOf([['n', '5'], ['n'], ['n'], ['n'], ['n']])
