@@ -7,6 +7,10 @@ import { PATIENCE_MS } from './until.ts'
 
 export type Argument = string | Buffer
 
+const LF = 0x0a
+/** A reply with more chunks is parsed only after one that could be its last. */
+const EAGER_CHUNKS = 16
+
 /** Encodes a command. Text has one byte for each character. */
 export function encodeCommand(args: readonly Argument[]): Buffer {
   const parts: Buffer[] = [Buffer.from(`*${args.length}\r\n`)]
@@ -58,7 +62,7 @@ export function integerOf(reply: Buffer): number | null {
 
 export class RawClient {
   readonly #socket: Socket
-  #received: Buffer = Buffer.alloc(0)
+  #chunks: Buffer[] = []
   #replies: Buffer[] = []
   #wanted = 0
   #settle: { resolve: (replies: Buffer[]) => void; reject: (error: Error) => void } | null = null
@@ -126,15 +130,21 @@ export class RawClient {
   }
 
   #take(bytes: Buffer): void {
-    this.#received = this.#received.length === 0 ? bytes : Buffer.concat([this.#received, bytes])
+    this.#chunks.push(bytes)
+    // Parsing a long reply again after each of its chunks would take quadratic time.
+    if (bytes.at(-1) === LF || this.#chunks.length <= EAGER_CHUNKS) this.#parse()
+  }
+
+  #parse(): void {
+    const received = Buffer.concat(this.#chunks)
     let at = 0
-    while (at < this.#received.length) {
-      const end = endOfReply(this.#received, at)
+    while (at < received.length) {
+      const end = endOfReply(received, at)
       if (end < 0) break
-      this.#replies.push(this.#received.subarray(at, end))
+      this.#replies.push(received.subarray(at, end))
       at = end
     }
-    this.#received = this.#received.subarray(at)
+    if (at > 0) this.#chunks = [received.subarray(at)]
     this.#give()
   }
 
@@ -145,6 +155,7 @@ export class RawClient {
   }
 
   #fail(error: Error): void {
+    if (this.#chunks.length > EAGER_CHUNKS) this.#parse()
     this.#failure ??= error
     this.#settle?.reject(error)
     this.#settle = null
