@@ -330,8 +330,8 @@ export class Evictor {
     if (this.#eviction.scope === 'all') return true
     const { arena, records } = this.#indexes
     const pinned = this.pinned
-    const stays = pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))
-    return this.availableUnits - (stays ? arena.sizeOf(pinned) : 0) >= units + this.#reserveUnits
+    const isCounted = pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))
+    return this.availableUnits - (isCounted ? arena.sizeOf(pinned) : 0) >= units + this.#reserveUnits
   }
 
   #isPrepared(units: number): boolean {

@@ -48,7 +48,7 @@ const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
 const MAX_LINE_BYTES = 64 * 1024
 
 /** The position of the payload in RESTORE. */
-const PAYLOAD_AT = 3
+export const PAYLOAD_AT = 3
 
 const LF = 0x0a
 const CR = 0x0d

@@ -2,6 +2,7 @@
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import { MalformedError } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
+import { PAYLOAD_AT } from '../../wire/parser.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
@@ -10,7 +11,6 @@ import type { AtomicCommand, CommandRow } from '../command.ts'
 import { dumpValue, hasChecksum, type LoadedValue, loadValue } from './rdb-value.ts'
 
 const TTL_AT = 2
-const PAYLOAD_AT = 3
 const OPTIONS_AT = 4
 const MAX_FREQUENCY = 255
 
