@@ -115,7 +115,7 @@ export function parseWrk(text: string): LoadFigures {
   if (trouble !== null) throw new Error(`wrk reported errors: ${trouble[0].trim()}`)
   const requests = /^\s*(\d+) requests in /m.exec(text)?.[1]
   const perSecond = /^Requests\/sec:\s*([\d.]+)$/m.exec(text)?.[1]
-  const p99 = /^\s*99%\s+([\d.]+)(us|ms|s|m)$/m.exec(text)
+  const p99 = /^\s*99%\s+([\d.]+)(us|ms|s|m) ?$/m.exec(text)
   if (requests === undefined || perSecond === undefined || p99 === null || requests === '0')
     throw new Error(`wrk had unexpected output: ${text.trim()}`)
   return {

@@ -46,10 +46,10 @@ test('the summary of wrk is parsed', () => {
   assert.equal(parseWrk(wrkText('781.00us')), { requests: 594112, perSecond: 118817.96, p99Ms: 0.781 })
 })
 
-test('latencies of wrk are converted to milliseconds', () => {
+test('latencies of wrk, whose units are padded to two characters, are converted to milliseconds', () => {
   assert.is(parseWrk(wrkText('  1.25ms')).p99Ms, 1.25)
-  assert.is(parseWrk(wrkText('  1.50s')).p99Ms, 1500)
-  assert.is(parseWrk(wrkText('  2.00m')).p99Ms, 120_000)
+  assert.is(parseWrk(wrkText('  1.50s ')).p99Ms, 1500)
+  assert.is(parseWrk(wrkText('  2.00m ')).p99Ms, 120_000)
 })
 
 test('failed responses or connections in a run of wrk are an error', () => {
