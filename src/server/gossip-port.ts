@@ -17,6 +17,9 @@ import {
 import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
 
+/** For port 0, the system chooses a port that is free for UDP. It may be in use for TCP. */
+const MAX_ATTEMPTS = 20
+
 export interface GossipOptions {
   /** The local address to listen at. */
   readonly host: string
@@ -60,17 +63,19 @@ export class Gossip {
   /** Resolves when the port is bound. Rejects if it is taken. */
   static async open(options: GossipOptions, parts: GossipParts): Promise<Gossip> {
     const { host, port } = options
-    const packets = new UdpPackets({ host, port })
-    await packets.listen()
-    const bound = parseAddress(packets.address())?.port as number
-    const exchanges = new TcpExchanges({ host, port: bound, clock: parts.clock })
-    try {
-      await exchanges.listen()
-    } catch (error) {
-      await packets.close()
-      throw error
+    for (let attempt = 1; ; attempt++) {
+      const packets = new UdpPackets({ host, port })
+      await packets.listen()
+      const bound = parseAddress(packets.address())?.port as number
+      const exchanges = new TcpExchanges({ host, port: bound, clock: parts.clock })
+      try {
+        await exchanges.listen()
+        return new Gossip(options, bound, parts, [packets, exchanges])
+      } catch (error) {
+        await packets.close()
+        if (port !== 0 || attempt === MAX_ATTEMPTS) throw error
+      }
     }
-    return new Gossip(options, bound, parts, [packets, exchanges])
   }
 
   /** The membership of this process. To be called once. */

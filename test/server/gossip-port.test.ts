@@ -1,7 +1,7 @@
 /** Membership over real sockets. */
 import { once } from 'node:events'
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -14,6 +14,7 @@ import { KeyRing, type Swim } from '../../src/membership/index.ts'
 import { NO_PORTS } from '../../src/model/client-ports.ts'
 import { Gossip, type GossipOptions } from '../../src/server/gossip-port.ts'
 import { MemberKeys } from '../../src/server/member-keys.ts'
+import { TcpExchanges } from '../../src/transport/tcp.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('gossip')
@@ -63,18 +64,11 @@ async function observe(
   return { gossip, membership, address, told }
 }
 
-/** A free port of one protocol may be in use for the other one. Then another port is tried. */
-async function open(options: Partial<GossipOptions>): Promise<Gossip> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await Gossip.open(
-        { host: '127.0.0.1', port: 0, clusterId: 'blocked', keys: new KeyRing(null, false), ...options },
-        { clock: new SystemClock(), random: new SystemRandom(), logger: SILENT },
-      )
-    } catch (error) {
-      if (options.port !== undefined || attempt === 5 || !String(error).includes('EADDRINUSE')) throw error
-    }
-  }
+function open(options: Partial<GossipOptions>): Promise<Gossip> {
+  return Gossip.open(
+    { host: '127.0.0.1', port: 0, clusterId: 'blocked', keys: new KeyRing(null, false), ...options },
+    { clock: new SystemClock(), random: new SystemRandom(), logger: SILENT },
+  )
 }
 
 async function close(observers: readonly Observer[]): Promise<void> {
@@ -133,6 +127,22 @@ test('a port in use is an error at the start', async () => {
     assert.match(await reasonOf({ port }), /EADDRINUSE/)
   } finally {
     taken.close()
+  }
+})
+
+test('port 0 opens another port if the first one is in use for TCP', async () => {
+  const { listen } = TcpExchanges.prototype
+  TcpExchanges.prototype.listen = () => {
+    TcpExchanges.prototype.listen = listen
+    return Promise.reject(new Error('listen EADDRINUSE'))
+  }
+  const gossip = await open({})
+  try {
+    const socket = connect(gossip.port, '127.0.0.1')
+    await once(socket, 'connect')
+    socket.destroy()
+  } finally {
+    await gossip.close()
   }
 })
 
