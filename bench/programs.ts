@@ -95,9 +95,9 @@ const RUNS = {
   scale: [
     {
       title: 'From 3 to 100 members',
-      command: 'scale.ts',
+      command: 'scale.ts --no-limits',
       quick: '--members 3,10',
-      text: 'one run of each size.',
+      text: 'one run of each size. Goals: turns of at most 50 ms, and at most 250 idle messages a second.',
     },
   ],
 } satisfies Record<string, readonly Run[]>

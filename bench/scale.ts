@@ -2,9 +2,10 @@
  * What the number of members costs, in the simulation with all 16,384 slots. Prints the table of
  * docs/concepts/scaling.md, and fails if a limit is exceeded or an entry is lost.
  *
- *     npm run bench:scale -- [--members 3,10,30,100] [--roll COUNT]
+ *     npm run bench:scale -- [--members 3,10,30,100] [--roll COUNT] [--no-limits]
  *
- * The rolling update replaces `--roll` members, by default 5. Each size runs in a process of its
+ * The rolling update replaces `--roll` members, by default 5. The page is written with
+ * `--no-limits`, so that it also shows figures above the limits. Each size runs in a process of its
  * own. A turn is one event of one member. Its CPU time leaves out the pauses of the garbage
  * collector, which works on the heap of all members here.
  */
@@ -102,16 +103,18 @@ async function measure(members: number, rolled: number): Promise<void> {
     `${(failoverMs / 1000).toFixed(1)} s`,
   ]
   console.log(`| ${cells.join(' | ')} |`)
-  if (turnMs > MAX_TURN_MS || messages > MAX_IDLE_MESSAGES) {
+  if (values.limits && (turnMs > MAX_TURN_MS || messages > MAX_IDLE_MESSAGES)) {
     console.error(`the limits are ${MAX_TURN_MS} ms for a turn and ${MAX_IDLE_MESSAGES} idle messages a second`)
     process.exitCode = 1
   }
 }
 
 const { values } = parseArgs({
+  allowNegative: true,
   options: {
     members: { type: 'string', default: '3,10,30,100' },
     roll: { type: 'string', default: '5' },
+    limits: { type: 'boolean', default: true },
     // For the process of one size.
     row: { type: 'string' },
   },
@@ -121,7 +124,7 @@ else {
   console.log('| members | ready after | longest turn | idle messages a second | memory of a member | failover |')
   console.log('|---|---|---|---|---|---|')
   for (const size of values.members.split(',')) {
-    const parameters = [...NODE_FLAGS, import.meta.filename, `--row=${size}`, `--roll=${values.roll}`]
+    const parameters = [...NODE_FLAGS, import.meta.filename, ...process.argv.slice(2), `--row=${size}`]
     if (spawnSync(process.execPath, parameters, { stdio: 'inherit' }).status !== 0) process.exitCode = 1
   }
 }
