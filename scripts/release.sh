@@ -19,7 +19,7 @@ expect package.json "  \"version\": \"$version\","
 expect src/client/package.json "  \"version\": \"$version\","
 expect charts/jackdaw/Chart.yaml "version: $version"
 expect charts/jackdaw/Chart.yaml "appVersion: $version"
-expect CHANGELOG.md "## $version"
+grep --quiet -- "^## $version - [0-9]" CHANGELOG.md || { echo "CHANGELOG.md has no line '## $version - DATE'" >&2 && exit 1; }
 
 # In the source, the chart uses the image that `docker build` makes.
 work=$(mktemp -d)
