@@ -19,7 +19,8 @@ expect package.json "  \"version\": \"$version\","
 expect src/client/package.json "  \"version\": \"$version\","
 expect charts/jackdaw/Chart.yaml "version: $version"
 expect charts/jackdaw/Chart.yaml "appVersion: $version"
-grep --quiet -- "^## $version - [0-9]" CHANGELOG.md || { echo "CHANGELOG.md has no line '## $version - DATE'" >&2 && exit 1; }
+latest_date=$(grep --max-count=1 --only-matching --extended-regexp '[0-9]{4}-[0-9]{2}-[0-9]{2}$' CHANGELOG.md || echo YYYY-MM-DD)
+expect CHANGELOG.md "## $version - $latest_date"
 
 # In the source, the chart uses the image that `docker build` makes.
 work=$(mktemp -d)
