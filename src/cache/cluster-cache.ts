@@ -118,7 +118,7 @@ export class ClusterCache {
     }
     this.#counters.count(operation.code)
     const here = this.#isWhollyHere(slot) || this.#mayReadHere(operation, slot)
-    if (!here || !this.#largeWrites.mayBegin(operation.bytes)) {
+    if (!here || !this.#largeWrites.mayBegin(slot, operation.bytes)) {
       this.#forward(operation, slot, done)
       return
     }
@@ -186,7 +186,7 @@ export class ClusterCache {
       slots.size === 1
         ? this.#isWhollyHere(slot) || operations.every((operation) => this.#mayReadHere(operation, slot))
         : strongestAck(operations) === AckMode.Local && areAllHere()
-    if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(bytes))) {
+    if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(slot, bytes))) {
       this.#counters.localTotal++
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
       return
@@ -197,7 +197,7 @@ export class ClusterCache {
     else {
       // Locks would copy the old values, and limit their size.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
-      this.#largeWrites.wait(largestBytes, () => {
+      this.#largeWrites.wait(slot, largestBytes, () => {
         if (!areAllHere() || list[0]?.requester?.gone === true) this.#transactAcross(list, counted, done)
         else this.#executor.runAll(list, slot, this.#confirmMs, counted, done)
       })

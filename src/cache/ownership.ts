@@ -79,6 +79,8 @@ export interface SlotOwnership {
   readonly hasReplicaOverLimit: boolean
   /** False if the slot has replicas, and one of its copies is too full for a further entry. */
   copiesHaveRoom(slot: number): boolean
+  /** Like `Store.makeRoom`, for the replicas of the slot. */
+  makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
   /** `here`, the name of the primary, or `null` if none is known or the slot is locked. */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null

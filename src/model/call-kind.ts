@@ -29,11 +29,6 @@ export const CallKind = {
   Terms: 8,
   /** Returns the receiver's entry of one key. */
   FetchKey: 11,
-  /**
-   * Notification: the sender lacks the previous version of an entry. The receiver writes the whole
-   * entry into the replication stream.
-   */
-  ResendEntry: 12,
   /** Rules for tags that the receiver may have missed. */
   TagRules: 13,
   /** Returns which slots the receiver confirms to their primary, and the voters that it knows. */

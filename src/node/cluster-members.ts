@@ -124,6 +124,7 @@ export class ClusterMembers implements Members {
       present,
       confirmedGone,
       missing: this.#ring.missing(nowMs),
+      overdue: this.#ring.overdue(),
       expected: this.unknown(),
       isScaledDown: (name) => this.#ring.isUnwanted(name),
       runningCount: this.#snapshot.candidates.filter(({ isStopped }) => !isStopped).length,

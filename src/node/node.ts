@@ -216,6 +216,7 @@ export class Node {
         },
         reservedBytes: this.#removed.bytes,
         onInvalidated: (entry) => this.#noteInvalidation(entry),
+        onAccess: (entry, slot, accessMark) => this.#replication.onEntryRead(entry, slot, accessMark),
         onDrop: (entry, slot, reason) => {
           this.#noteRemoval(entry)
           this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
@@ -288,6 +289,7 @@ export class Node {
   }
 
   start(): void {
+    this.#replication.start()
     this.#refreshView()
     this.#clockSync.tick()
     this.#membership.start()

@@ -30,6 +30,8 @@ export class RingMembers {
   readonly #crashUntilMs = new Map<string, number>()
   /** Absent names that crashed or became unreachable, oldest first. */
   readonly #crashed = new Set<string>()
+  /** Names that have left the ring after their period, and that no other member has replaced. */
+  readonly #overdue = new Set<string>()
   #unwanted: (name: string) => boolean = () => false
 
   constructor(graceMs: number = REJOIN_GRACE_MS) {
@@ -39,7 +41,10 @@ export class RingMembers {
   /** A decommissioned member counts as absent while it still transfers its slots. */
   memberUp(name: string, forGood: boolean): void {
     const isKnown = this.#present.has(name) || this.#absentUntilMs.delete(name)
-    if (!isKnown && !forGood) this.#absentUntilMs.clear()
+    if (!isKnown && !forGood) {
+      this.#absentUntilMs.clear()
+      if (!this.#overdue.delete(name)) this.#overdue.clear()
+    }
     this.#crashed.delete(name)
     if (forGood) this.#present.delete(name)
     else this.#present.add(name)
@@ -87,9 +92,17 @@ export class RingMembers {
     return [...this.#crashed].filter((name) => !onRing.has(name)).sort()
   }
 
+  /** Names that are not on the ring as of the last `names`, but are expected to return. */
+  overdue(): string[] {
+    for (const name of this.#overdue) if (this.#unwanted(name)) this.#overdue.delete(name)
+    return [...this.#overdue]
+  }
+
   names(nowMs: number): string[] {
-    for (const [name, untilMs] of this.#absentUntilMs)
+    for (const [name, untilMs] of this.#absentUntilMs) {
+      if (untilMs <= nowMs) this.#overdue.add(name)
       if (untilMs <= nowMs || this.#unwanted(name)) this.#absentUntilMs.delete(name)
+    }
     return [...this.#present, ...this.#absentUntilMs.keys()].sort()
   }
 }

@@ -27,6 +27,8 @@ export interface ViewInput {
    * partition. Default: none.
    */
   readonly missing?: Iterable<string>
+  /** Names that were removed from the ring and are expected to return. Default: none. */
+  readonly overdue?: Iterable<string>
   /** Other names that are expected and may be running, met or not. Default: none. */
   readonly expected?: Iterable<string>
   /** Whether Kubernetes has scaled the name down. `quorum` then ignores it. Default: never. */
@@ -52,6 +54,8 @@ export type Quorum = 'most' | 'half' | 'few'
 
 export class ClusterView {
   readonly ring: Ring
+  /** The ring after the return of all absent members. */
+  readonly fullRing: Ring
   readonly replicas: number
   /** Number of members that may be running, met or not, with this one. */
   readonly size: number
@@ -65,6 +69,7 @@ export class ClusterView {
 
   constructor(input: ViewInput) {
     this.ring = Ring.of(input.ringNames, input.zoneOf)
+    this.fullRing = Ring.of([...this.ring.names, ...(input.overdue ?? [])], input.zoneOf)
     this.replicas = input.replicas
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)
@@ -111,6 +116,11 @@ export class ClusterView {
 
   isAssigned(slot: number, name: string): boolean {
     return this.ring.rank(slot, name, this.copyCount) < this.copyCount
+  }
+
+  isAssignedIfAllReturn(slot: number, name: string): boolean {
+    const copyCount = Math.min(this.replicas + 1, this.fullRing.names.length)
+    return this.fullRing.rank(slot, name, copyCount) < copyCount
   }
 
   /**

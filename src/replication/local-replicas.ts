@@ -7,9 +7,9 @@
  * known here. A copy whose primary is alive but silent is no longer in sync.
  *
  * The primary sends digests of its slots: before a copy becomes in sync, and from then on in the
- * background (anti-entropy). A copy that differs is not in sync, and the primary sends a snapshot.
- * Entries that the copy still has in addition were removed by the primary, or belong to a former
- * owner. `sync/copy-merge.ts` sends both kinds to the primary, which decides.
+ * background (anti-entropy). A copy is in sync only if it is equal. Otherwise the primary sends a
+ * snapshot, which replaces the copy. A copy with entries of a former owner is merged first
+ * (`sync/copy-merge.ts`).
  */
 import { CommandRunner } from '../collections/index.ts'
 import { ByteWriter } from '../lib/bytes.ts'
@@ -30,10 +30,11 @@ import { sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
 import { encodeTerms } from './core/messages.ts'
 import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
-import type { ApplyResult } from './core/slot-store.ts'
+import { type ApplyResult, digestOf } from './core/slot-store.ts'
 import { Role } from './core/slot-table.ts'
 import type { PurgeWatermarksBySlot } from './core/watermark-table.ts'
-import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS } from './options.ts'
+import type { MemoryPressure } from './memory/memory-pressure.ts'
+import { PRIMARY_SILENCE_MS } from './options.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
 import type { Replicas } from './replicas/replicas.ts'
@@ -41,43 +42,31 @@ import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { type ReceiverEvents, ReplicationReceiver } from './stream/receiver.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
-import { SnapshotKind } from './stream/snapshot.ts'
 import type { EvictedKeys } from './tombstones/evicted-keys.ts'
 import type { PurgeWatermarks } from './tombstones/purge-watermark.ts'
 
 export interface LocalReplicaParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
+  readonly pressure: MemoryPressure
   readonly transfer: OwnershipTransfer
   readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onEvicted' | 'onPurged' | 'discardBelowWatermark'>
   readonly evictedKeys: Pick<EvictedKeys, 'add' | 'mayBeReplaced'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
 }
 
-/** A request for a whole entry. */
-interface EntryRequest {
-  readonly receiver: ReplicationReceiver
-  readonly slot: number
-  readonly atMs: number
-}
-
 export class LocalReplicas implements ReceiverEvents {
   /** Entries of another primary that were older than the ones here. */
   conflictsTotal = 0
-  /** Entries of other members that did not fit into memory. Each attempt counts. */
-  refusedTotal = 0
   /** Copies that were in sync and differed from their primary. */
   differedTotal = 0
   readonly #context: Context
   readonly #parts: LocalReplicaParts
   readonly #streams: SlotStreams
   readonly #receivers = new Map<string, ReplicationReceiver>()
-  #evictedMs = Number.NEGATIVE_INFINITY
   readonly #found = new Entry()
   readonly #handle = new EntryHandle()
   readonly #commands = new CommandRunner()
-  /** By key, as latin1. */
-  readonly #requested = new Map<string, EntryRequest>()
 
   constructor(context: Context, parts: LocalReplicaParts) {
     this.#context = context
@@ -121,35 +110,32 @@ export class LocalReplicas implements ReceiverEvents {
     const isLate = this.#streams.last(slot) !== receiver
     if (isLate && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     if (entry.tombstone && entry.writer === '') this.#noteExpiry(entry, slot)
-    let outcome = this.apply(entry, slot, this.#handle)
-    if (isLate) this.#noteLate(slot, outcome)
-    else if (outcome === 'stale' && this.#dropRemoved(entry, slot)) outcome = this.apply(entry, slot)
-    this.#endRequest(entry)
+    const outcome = this.#applyWrite(receiver, entry, slot)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
   }
 
-  /** The owner may lack an entry of a former primary, which may end before its own merge. */
-  #noteLate(slot: number, outcome: ApplyResult): void {
-    const { table } = this.#context
-    if (outcome === 'applied' && !table.holds(slot)) table.markMerged(slot, 'none')
+  /** Applies a write of a stream after the lookup of its key. */
+  #applyWrite(receiver: ReplicationReceiver, entry: Entry, slot: number, delta?: Delta): ApplyResult {
+    const { store, table } = this.#context
+    const isLate = this.#streams.last(slot) !== receiver
+    // The new owner of a migrating slot streams its writes to the other replicas itself.
+    const passesOn = isLate && table.holds(slot)
+    const outcome = passesOn ? this.merge(entry, slot, this.#handle) : this.#store(entry, slot, this.#handle, delta)
+    this.#parts.pressure.onWrite()
+    if (passesOn) return outcome
+    if (isLate && outcome === 'applied') {
+      // The owner may lack the entry, and the former primary may end before its own merge.
+      if (!sameProcess(table.term(slot)?.from ?? null, receiver.peer)) table.markMerged(slot, 'none')
+      this.#markStale(slot)
+    } else if (!isLate && outcome === 'stale' && !store.isInvalidated(entry)) this.#markStale(slot)
+    return outcome
   }
 
-  /**
-   * Drops the entry that wins against `streamed`, if the primary has had it. It has evicted that
-   * entry, and written the key again with a stamp that loses.
-   */
-  #dropRemoved(streamed: Entry, slot: number): boolean {
-    const { store, table } = this.#context
-    const { key, keyStart, keyEnd } = streamed
-    const found = this.#found
-    return (
-      table.isInSync(slot) &&
-      !table.needsMerge(slot) &&
-      store.peek(key, keyStart, keyEnd, found, slot) &&
-      compareEntries(found, streamed) > 0 &&
-      store.drop(key, keyStart, keyEnd, found)
-    )
+  /** The copy has an entry that its primary may lack. */
+  #markStale(slot: number): void {
+    this.#streams.stale.add(slot)
+    if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
   /** A tombstone without a writer does not say why its key is gone, but the old entry does. */
@@ -173,61 +159,82 @@ export class LocalReplicas implements ReceiverEvents {
     if (isLate && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     if (isKnown && compareEntries(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
     const { collection } = this.#commands
+    // The store needs no value to hide the entry.
+    if (store.isInvalidated(entry)) return this.#applyWrite(receiver, entry, slot) === 'full' ? slot : -1
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
-      // The copy was evicted, or comes from another primary.
-      this.#requestEntry(receiver, key.subarray(keyStart, keyEnd), slot)
-      return -1
+      // The copy was given up, or comes from another primary.
+      if (!isLate) this.#markStale(slot)
+      return slot
     }
     delta.growthBytes = collection.growthBytes
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
     // An entry that is sent on must not refer to the store.
     if (table.role(slot) !== Role.None) entry.setValue(Buffer.from(entry.valueBytes()))
-    const outcome = this.apply(entry, slot, this.#handle, delta)
-    if (isLate) this.#noteLate(slot, outcome)
-    return outcome === 'full' ? slot : -1
+    return this.#applyWrite(receiver, entry, slot, delta) === 'full' ? slot : -1
   }
 
-  /** The primary has admitted the unit. An overdrawn store takes only the entries that fit. */
   unit(apply: () => void): void {
-    const { hybrid, store } = this.#context
-    store.unit.run(store.isOverdrawn(hybrid.physicalMs()) ? 'undecided' : 'admitted', apply)
+    this.#context.store.unit.run('admitted', apply)
   }
 
-  #requestEntry(receiver: ReplicationReceiver, key: Buffer, slot: number): void {
-    const name = key.toString('latin1')
-    if (this.#requested.has(name)) return
-    this.#requested.set(name, { receiver, slot, atMs: this.#context.clock.now() })
-    this.#context.calls.tell(receiver.peer.name, CallKind.ResendEntry, key)
-  }
-
-  #endRequest({ key, keyStart, keyEnd }: Entry): void {
-    if (this.#requested.size > 0) this.#requested.delete(key.toString('latin1', keyStart, keyEnd))
-  }
-
-  get awaited(): SlotSet | null {
-    if (this.#requested.size === 0) return null
-    const slots = new SlotSet()
-    for (const { slot } of this.#requested.values()) slots.add(slot)
-    return slots
-  }
-
-  dropped(entry: Entry, mayBeMissed: boolean): void {
+  dropped(receiver: ReplicationReceiver, entry: Entry, mayBeMissed: boolean): void {
     const { hybrid, store, table, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
-    const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
+    const found = this.#found
+    const isSame = store.peek(key, keyStart, keyEnd, found, slot) && compareVersions(found, entry) === 0
     // The primary may crash before it reports its new watermark.
-    if (isSame && this.#found.tombstone) this.#parts.watermarks.onPurged(entry, slot)
+    if (isSame && found.tombstone) this.#parts.watermarks.onPurged(entry, slot)
     if (mayBeMissed) this.#parts.evictedKeys.add(entry, slot)
-    this.#endRequest(entry)
-    // The primary also removes entries that it has only seen in another copy, before their merge.
-    if (!isSame || table.needsMerge(slot)) return
-    if (this.#found.isLive(hybrid.physicalMs())) this.#parts.watermarks.onEvicted(entry, slot)
-    replicaDropped(this.#found)
+    // A former primary removes nothing from a copy that is equal to that of the present one.
+    if (!isSame || (this.#streams.last(slot) !== receiver && table.isInSync(slot))) return
+    if (found.isLive(hybrid.physicalMs())) this.#parts.watermarks.onEvicted(entry, slot)
+    replicaDropped(found)
     // The entry may have expired by the clock of the primary.
-    const isEvicted = this.#found.isLive(hybrid.physicalMs() + MAX_SKEW_MS)
+    const isEvicted = found.isLive(hybrid.physicalMs() + MAX_SKEW_MS)
     store.drop(key, keyStart, keyEnd, entry, isEvicted ? hybrid.physicalMs() : undefined)
+  }
+
+  accessed(buffer: Buffer, start: number, end: number, accessMark: number): void {
+    this.#context.store.setAccessMark(buffer, start, end, accessMark)
+  }
+
+  snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
+    const { discards, table } = this.#context
+    const streams = this.#streams
+    if (streams.of(slot) !== receiver || table.role(slot) !== Role.None) return false
+    // A copy can be in sync through a transfer that its primary has not heard of.
+    if (table.isInSync(slot)) return false
+    if (isFirst) this.#beginSnapshot(slot)
+    if (streams.declined.has(slot)) return false
+    const mustWait = discards.isPending(slot) || (streams.differing.has(slot) && table.needsMerge(slot))
+    if (!mustWait && this.#parts.pressure.admitsSnapshot(slot)) return true
+    streams.decline(slot)
+    return false
+  }
+
+  /**
+   * Discards the entries that the snapshot replaces. A large copy is kept for a first attempt: it
+   * often only lacks entries, and it may be needed before the snapshot is complete.
+   */
+  #beginSnapshot(slot: number): void {
+    const { checkpoints, store, table } = this.#context
+    const streams = this.#streams
+    streams.declined.delete(slot)
+    if (table.restored.has(slot)) {
+      checkpoints.discardRestored(slot)
+      this.#parts.watermarks.discardBelowWatermark(slot)
+    }
+    if (!streams.stale.has(slot) || table.needsMerge(slot)) return
+    if (streams.differing.has(slot) || store.slotEntries(slot) <= LARGE_SLOT_ENTRIES) streams.discard(slot)
+  }
+
+  snapshotEntry(entry: Entry, slot: number, accessMark: number): boolean {
+    if (this.#store(entry, slot) === 'full') return false
+    this.#context.store.setAccessMark(entry.key, entry.keyStart, entry.keyEnd, accessMark)
+    this.#parts.pressure.onSnapshot()
+    return true
   }
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {
@@ -260,7 +267,7 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   get memory(): ReceiverEvents['memory'] {
-    return this.#context.store
+    return this.#parts.pressure.report
   }
 
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
@@ -280,64 +287,44 @@ export class LocalReplicas implements ReceiverEvents {
     receiver.statusChanged()
   }
 
-  /**
-   * Applies an entry of a stream or snapshot. `handle` is the result of a lookup that was just
-   * made.
-   */
-  apply(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
-    this.#context.hybrid.observe(entry)
-    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
-    this.#context.table.copyReceived(slot)
-    if (this.#context.table.holds(slot)) {
-      if (outcome === 'applied') {
-        this.#parts.replicas.append(entry, slot)
-        if (this.#context.changes.isObserved)
-          this.#context.changes.report(entry, entry.tombstone ? EventCode.MergedDelete : EventCode.Merged)
-      } else if (outcome === 'stale') this.conflictsTotal++
-      // The sender keeps the entry and tries again.
-      else if (outcome === 'full') this.refusedTotal++
-    } else if (outcome === 'full') {
-      // Without this entry, the copy must not take over.
-      this.refusedTotal++
-      this.#streams.refused.add(slot)
-      this.#context.table.markOutOfSync(slot)
+  /** Stores an entry of a copy. `handle` is the result of a lookup that was just made. */
+  #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+    const { hybrid, store, table } = this.#context
+    hybrid.observe(entry)
+    const outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
+    table.copyReceived(slot)
+    if (outcome !== 'full') return outcome
+    // An owner refuses the entry, and its sender tries again.
+    if (table.holds(slot)) this.#parts.pressure.refusedTotal++
+    else this.#parts.pressure.giveUp(slot)
+    return outcome
+  }
+
+  /** Applies an entry that does not come from the slot's owner. An owner streams it on. */
+  merge(entry: Entry, slot: number, handle?: EntryHandle): ApplyResult {
+    const { changes, table } = this.#context
+    const outcome = this.#store(entry, slot, handle)
+    if (outcome === 'stale' && table.holds(slot)) this.conflictsTotal++
+    if (outcome !== 'applied') return outcome
+    if (!table.holds(slot)) this.#markStale(slot)
+    else {
+      this.#parts.replicas.append(entry, slot)
+      if (changes.isObserved) changes.report(entry, entry.tombstone ? EventCode.MergedDelete : EventCode.Merged)
     }
     return outcome
   }
 
-  /** Applies an entry of a snapshot. */
-  snapshotEntry(from: PeerIdentity, entry: Entry, slot: number, kind: SnapshotKind): ApplyResult {
-    const { hybrid, store, table, watermarks } = this.#context
-    // A former primary has not discarded what may have been deleted.
-    const isLate = kind === SnapshotKind.Fill && !sameProcess(this.#streams.last(slot)?.peer ?? null, from)
-    const { key, keyStart, keyEnd } = entry
-    if (isLate && watermarks.mayBeDeleted(entry, slot, !store.peek(key, keyStart, keyEnd, this.#found, slot)))
-      return 'stale'
+  /** `merge` for an entry of another copy. Ignores it if this member may have removed it. */
+  mergeCopied(entry: Entry, slot: number): ApplyResult {
+    const { hybrid, store, table } = this.#context
     // If this primary has removed the expired entry, it must not report its end again.
     const isOver = table.isPrimary(slot) && !entry.needsTombstone && entry.isExpired(hybrid.physicalMs())
-    const isReplaced = kind === SnapshotKind.Merge && this.#parts.evictedKeys.mayBeReplaced(entry, slot)
-    const mayBeRemoved = kind === SnapshotKind.Mirror || isOver || isReplaced
-    const outcome = mayBeRemoved ? this.#applyUnlessRemoved(entry, slot) : this.apply(entry, slot)
-    if (isLate) this.#noteLate(slot, outcome)
-    return outcome
-  }
-
-  /**
-   * Applies an entry that this member has had, or has replaced. If its key is missing here, this
-   * member has removed it, and the replicas remove it as well.
-   */
-  #applyUnlessRemoved(entry: Entry, slot: number): ApplyResult {
-    const { hybrid, store, table } = this.#context
-    const isNewer = compareStamps(entry, hybrid.current()) > 0
-    if (isNewer || store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot))
-      return this.apply(entry, slot)
-    if (table.isPrimary(slot)) this.#parts.replicas.writeDrop(entry, slot)
-    return 'stale'
-  }
-
-  /** The store had to evict an entry of a copy. */
-  noteEviction(): void {
-    this.#evictedMs = this.#context.clock.turn()
+    const mayBeRemoved = isOver || this.#parts.evictedKeys.mayBeReplaced(entry, slot)
+    const isRemoved =
+      mayBeRemoved &&
+      compareStamps(entry, hybrid.current()) <= 0 &&
+      !store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot)
+    return isRemoved ? 'stale' : this.merge(entry, slot)
   }
 
   follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void {
@@ -366,12 +353,15 @@ export class LocalReplicas implements ReceiverEvents {
     const { store, table } = this.#context
     table.adopt(slot, term)
     if (!sameTerm(table.term(slot), term)) return false
+    // A transfer passes on all entries, also if its record has not arrived yet.
+    if (term.from !== undefined) table.copyTransferred(slot, term.from, term, false)
     if (!table.needsMerge(slot) || store.slotEntries(slot) === 0) table.markMerged(slot, receiver.peer)
     else {
       this.#parts.watermarks.onDeposed(slot, receiver.peer)
       table.markMerged(slot, 'none')
     }
     this.#streams.cover(slot, receiver, term)
+    if (table.isInSync(slot)) this.#streams.markCurrent(slot)
     table.copyReceived(slot)
     return true
   }
@@ -387,14 +377,11 @@ export class LocalReplicas implements ReceiverEvents {
       if (!this.#streams.covers(slot, receiver, term) && !this.#cover(receiver, term, slot)) continue
       const wasInSync = table.isInSync(slot)
       isAwaited ||= !wasInSync
-      if (this.#isEqual(check)) {
-        this.#streams.refused.delete(slot)
-        table.markInSync(slot, term)
-        table.markMerged(slot, receiver.peer)
-      } else if (!wasInSync || !this.#mayDiffer(slot)) {
+      const isEqual = this.#isEqual(check)
+      if (isEqual === true) this.#markEqual(receiver, term, slot)
+      else if (isEqual === false || !wasInSync) {
         if (wasInSync) this.differedTotal++
-        this.#streams.refused.delete(slot)
-        table.markOutOfSync(slot)
+        if (wasInSync) this.#markStale(slot)
         // A snapshot follows. Entries here that it does not contain would be taken for newer ones.
         if (!table.restored.has(slot)) this.#parts.watermarks.discardBelowWatermark(slot)
       }
@@ -402,60 +389,43 @@ export class LocalReplicas implements ReceiverEvents {
     if (isAwaited) receiver.statusChanged()
   }
 
-  /**
-   * Entries of a snapshot are about to be applied. A restored copy keeps its own until now, because
-   * discarding those of all slots in one turn would take seconds.
-   */
-  snapshotBegins(from: PeerIdentity, slot: number): void {
-    const { checkpoints, table } = this.#context
-    if (!table.restored.has(slot) || table.role(slot) !== Role.None || !sameProcess(table.term(slot), from)) return
-    checkpoints.discardRestored(slot)
-    this.#parts.watermarks.discardBelowWatermark(slot)
-  }
-
-  /** Snapshots were applied. */
+  /** Snapshots have ended. The primary repeats those that do not put a copy in sync. */
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
-    const { table } = this.#context
+    const streams = this.#streams
     for (const check of checks) {
       const { slot } = check
-      // If an entry did not fit, the copy is not in sync. The primary tries again later.
-      if (!this.#streams.covers(slot, receiver, term) || this.#streams.refused.has(slot)) continue
-      if (this.#context.discards.isPending(slot)) continue
-      if (this.#isEqual(check)) table.markMerged(slot, receiver.peer)
-      else if (!this.#mayDiffer(slot)) this.#streams.withRemovedEntries.add(slot)
-      table.markInSync(slot, term)
+      if (!streams.covers(slot, receiver, term) || streams.declined.has(slot)) continue
+      if (this.#isEqual(check) ?? !streams.stale.has(slot)) this.#markEqual(receiver, term, slot)
+      else if (!this.#context.table.isInSync(slot)) {
+        streams.stale.add(slot)
+        streams.differing.add(slot)
+      }
     }
     receiver.statusChanged()
   }
 
-  #isEqual({ slot, high, low }: DigestCheck): boolean {
-    const digest = this.#context.store.slotDigest(slot)
-    return digest.high === high && digest.low === low && !this.#context.discards.isPending(slot)
+  #markEqual({ peer }: ReplicationReceiver, term: Term, slot: number): void {
+    this.#streams.declined.delete(slot)
+    this.#streams.markCurrent(slot)
+    this.#context.table.markInSync(slot, term)
+    this.#context.table.markMerged(slot, peer)
   }
 
-  /**
-   * Whether an in-sync copy may differ: it has entries to merge, its digest includes hidden
-   * entries, or this member evicts entries.
-   */
-  #mayDiffer(slot: number): boolean {
-    const { clock, store, table } = this.#context
-    if (store.hasHiddenEntries && store.slotEntries(slot) > LARGE_SLOT_ENTRIES) return true
-    return table.needsMerge(slot) || clock.turn() - this.#evictedMs < EVICTING_MS
+  /** `null` if hidden entries make a digest useless. */
+  #isEqual({ slot, digest }: DigestCheck): boolean | null {
+    if (this.#context.discards.isPending(slot)) return false
+    const own = digestOf(this.#context.store, slot)
+    return own === null || digest === null ? null : own.high === digest.high && own.low === digest.low
   }
 
   /**
    * A transfer record in the stream keeps a replica in sync, and makes its target the primary if
-   * the target still accepts it. The target first waits for the entries of these slots that it has
-   * requested: as primary without them, it would take them for removed.
+   * the target still accepts it.
    */
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
     const nowMs = clock.now()
     const isTarget = sameProcess(term, self())
-    if (isTarget && this.#parts.transfer.isAwaited(number, nowMs) && this.awaited?.retainAll(slots).size) {
-      clock.after(ENTRY_CHECK_MS, () => this.transfer(receiver, number, term, slots))
-      return
-    }
     const taken = isTarget ? this.#parts.transfer.acceptTransfer(receiver.peer, number, nowMs) : null
     this.#context.hybrid.observe(term)
     this.#context.table.batch(() => this.#followTransfer(receiver, term, slots, taken))
@@ -527,12 +497,6 @@ export class LocalReplicas implements ReceiverEvents {
    */
   markSilentOutOfSync(nowMs: number): void {
     const { members, table } = this.#context
-    // Some requests or their responses may have been lost.
-    for (const [name, { receiver, slot, atMs }] of this.#requested) {
-      if (nowMs - atMs < CALL_TIMEOUT_MS) continue
-      this.#requested.delete(name)
-      receiver.refuse(slot)
-    }
     const isSilent = (slot: number): boolean => {
       if (table.holds(slot) || nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS) return false
       const term = table.knownTerm(slot)

@@ -102,12 +102,34 @@ export const IN_SYNC_MS = 1000
 export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
 /** Unacknowledged snapshot data for one member. Lower: slower snapshots over long distances. */
 export const SNAPSHOT_WINDOW_BYTES = 1024 * 1024
+/** Unacknowledged parts of snapshots in a stream. Higher: writes wait longer behind them. */
+export const SNAPSHOT_WINDOW_PARTS = 4
 /** Entries read for snapshots in one turn, which takes a few ms. Higher: longer pauses. */
 export const MAX_SNAPSHOT_ENTRIES_READ = 8192
 /** Entries in a snapshot message. Higher: longer pauses of the member that applies them. */
 export const MAX_SNAPSHOT_ENTRIES = 512
 /** In a turn that has lasted so long, further messages wait. Higher: longer pauses. */
 export const SNAPSHOT_TURN_MS = 5
+
+// Memory
+
+/**
+ * A member that is short of memory requests the eviction of this part of it in each round, from the
+ * primaries of so many sampled victims. Higher share or shorter period: fewer writes have to evict
+ * for themselves, and more is evicted than necessary.
+ */
+export const ROUND_MS = 10
+export const ROUND_SHARE = 1 / 256
+export const ROUND_VICTIMS = 8
+/** A request evicts at most this part of its slots. Higher: a small set may lose its hot keys. */
+export const MAX_REQUESTED_SHARE = 1 / 8
+/**
+ * A snapshot may exceed the memory limit by this part if nothing can be evicted. Scripts and bursts
+ * can leave a member that full. Lower: such a member does not become ready after its restart.
+ */
+export const SNAPSHOT_EXCESS_SHARE = 1 / 16
+/** Shortest time between two warnings about copies that do not fit. */
+export const GIVE_UP_LOG_MS = 60_000
 
 // Replicas of this member's slots
 
@@ -158,11 +180,6 @@ export const COMPARED_SLOTS = 128
 export const MAX_SKIPPED_BEATS = 40
 /** A replica with a larger backlog is not compared. */
 export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
-/**
- * How long a member ignores differences after it evicted an entry of a copy. A snapshot would only
- * make it evict other entries. Lower: more snapshots to full members.
- */
-export const EVICTING_MS = 5 * 60_000
 
 // Copies on this member
 
@@ -173,13 +190,14 @@ export const EVICTING_MS = 5 * 60_000
 export const PRIMARY_SILENCE_MS = 5000
 /** Wait before a copy is sent again to an owner that had no memory for some of its entries. */
 export const FULL_OWNER_MS = 30_000
-/** How long all replicas must have been in sync before unassigned copies are deleted. */
-export const DELETE_COPY_AFTER_MS = 10_000
-/** How long the owner then waits for the last acknowledgements. Below `CALL_TIMEOUT_MS`. */
+/**
+ * How long an owner waits for the acknowledgements of its replicas before an unassigned copy may be
+ * deleted. Below `CALL_TIMEOUT_MS`.
+ */
 export const IN_SYNC_BEFORE_DELETE_MS = 500
 /**
- * Entries of deleted copies, or of a discard in a large slot, that are removed in one turn. That
- * takes a few ms. Higher: longer pauses.
+ * Entries that one turn removes: of deleted copies, in a discard of a large slot, or by requested
+ * evictions. That takes a few ms. Higher: longer pauses.
  */
 export const DELETED_ENTRIES_PER_TURN = 512
 
@@ -192,8 +210,6 @@ export const DELETED_ENTRIES_PER_TURN = 512
 export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
-/** Period in which the target of a transfer checks whether its requested entries have arrived. */
-export const ENTRY_CHECK_MS = 2
 /** Wait for a confirmation before the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
 /**
@@ -330,8 +346,8 @@ export const RESTORED_ENTRIES_PER_REVIEW = 20_000
 // Tombstones
 
 /**
- * Unassigned copies are deleted ten seconds after all replicas are in sync, at the next review. An
- * expired entry that is older than this on all copies needs no tombstone.
+ * Unassigned copies are deleted within a few reviews after all replicas are in sync. An expired
+ * entry that is older than this on all copies needs no tombstone.
  */
 export const UNASSIGNED_COPY_MS = 15_000
 /** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */

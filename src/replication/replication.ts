@@ -30,10 +30,11 @@ import type { ApplyResult } from './core/slot-store.ts'
 import { addToGroup, Role, SlotTable } from './core/slot-table.ts'
 import { WatermarkTable } from './core/watermark-table.ts'
 import { LocalReplicas } from './local-replicas.ts'
+import { Evictions } from './memory/evictions.ts'
+import { MemoryPressure } from './memory/memory-pressure.ts'
 import {
   BEAT_MS,
   CHANGE_REVIEW_MS,
-  DELETE_COPY_AFTER_MS,
   FAST_TICKS_MS,
   FULL_OWNER_MS,
   IN_SYNC_BEFORE_DELETE_MS,
@@ -62,7 +63,7 @@ import { StreamInbox } from './stream/inbox.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { IN_SYNC_SPAN_MS, type ReplicationSender } from './stream/sender.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
-import { encodeSnapshotAck, readSnapshotMessage, type SnapshotKind } from './stream/snapshot.ts'
+import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
 import { CopyMerge } from './sync/copy-merge.ts'
 import { FailoverFetch } from './sync/failover-fetch.ts'
 import { TagRuleSync } from './sync/tag-rule-sync.ts'
@@ -85,6 +86,8 @@ export class Replication {
   readonly #changes: ChangeStream
   readonly #streams: SlotStreams
   readonly #replicas: Replicas
+  readonly #evictions: Evictions
+  readonly #pressure: MemoryPressure
   readonly #ackWaiters: AckWaiters
   readonly #transfer: OwnershipTransfer
   readonly #routingTables: RoutingTableBroadcast
@@ -174,7 +177,9 @@ export class Replication {
     // First, so that a new connection has the rules before the routing table.
     this.#tagRules = new TagRuleSync(context)
     const streams = new SlotStreams(context)
-    const replicas = new Replicas(context)
+    this.#evictions = new Evictions(context)
+    this.#pressure = new MemoryPressure(context, streams, this.#evictions)
+    const replicas = new Replicas(context, this.#evictions)
     const transfer = new OwnershipTransfer(context, replicas, streams)
     const routingTables = new RoutingTableBroadcast(context, transfer)
     const watermarks = new PurgeWatermarks(context, replicas, streams, routingTables)
@@ -182,6 +187,7 @@ export class Replication {
     const localReplicas = new LocalReplicas(context, {
       replicas,
       streams,
+      pressure: this.#pressure,
       transfer,
       watermarks,
       evictedKeys,
@@ -255,7 +261,12 @@ export class Replication {
   }
 
   copiesHaveRoom(slot: number): boolean {
-    return this.#replicas.roomBytes(slot) > 0
+    return this.#evictions.roomBytes(this.#replicas.of(slot)) > 0
+  }
+
+  /** See `Evictions.prepare`. */
+  makeRoomInCopies(slot: number, bytes: number, steps: number): boolean {
+    return this.#evictions.prepare(bytes, this.#replicas.of(slot), steps)
   }
 
   get hasLockedSlots(): boolean {
@@ -266,6 +277,11 @@ export class Replication {
   admission(slot: number): 'execute' | 'fetch' | 'wait' | 'forward' {
     if (this.executes(slot)) return this.#failoverFetch.isIncomplete(slot) ? 'fetch' : 'execute'
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
+  }
+
+  /** From now on, the store evicts only from the slots that this member is primary of. */
+  start(): void {
+    this.#context.store.ownSlots = this.#table.primarySlots
   }
 
   /** The store has entries from disk. See `core/checkpoints.ts`. */
@@ -381,6 +397,7 @@ export class Replication {
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     this.writes.note(entry.key, entry.keyStart, entry.keyEnd)
     const result = this.#replicas.write(entry, slot, handle, delta)
+    if (this.#table.primaries < SLOT_COUNT) this.#pressure.onWrite()
     if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
     return result
   }
@@ -428,22 +445,22 @@ export class Replication {
     this.#ackWaiters.spans(slots, wanted, ageMs, timeoutMs, done)
   }
 
-  /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
+  /** The store has served a read that the other copies should learn of. */
+  onEntryRead(entry: Entry, slot: number, accessMark: number): void {
+    if (!this.#table.isPrimary(slot)) this.#streams.of(slot)?.reportRead(entry)
+    else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark)
+  }
+
+  /** The store has removed an entry, as its primary or during a recovery. Replicas do the same. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (evicted) this.#watermarks.onEvicted(entry, slot)
     if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
-    const isPrimary = this.#table.isPrimary(slot)
-    // Only a primary replaces an expired entry by a tombstone.
-    const mayBeMissed = (evicted || (!isPrimary && entry.needsTombstone)) && this.#evictedKeys.onEvicted(entry, slot)
+    const mayBeMissed = evicted && this.#evictedKeys.onEvicted(entry, slot)
     // An evicted entry may have replaced a value that an absent member still has. A replica may
     // become the primary that this member returns to.
     if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
       this.#replicas.writeWatermark(slot)
-    if (!isPrimary) {
-      // Only a full store removes entries of a replica by itself.
-      this.#localReplicas.noteEviction()
-      return
-    }
+    if (!this.#table.isPrimary(slot)) return
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
@@ -568,7 +585,7 @@ export class Replication {
    */
   hasAssignedCopies(): boolean {
     const self = this.#context.self().name
-    const waits = this.#failover.failedOverTotal === 0 || this.#localReplicas.refusedTotal === 0
+    const waits = this.#failover.failedOverTotal === 0 || this.#pressure.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#table.holds(slot)) continue
       if (this.#table.term(slot) === null) return false
@@ -613,6 +630,7 @@ export class Replication {
     if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) this.#reviewWatermarks(nowMs)
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
+    this.#pressure.tick()
     this.#tagRules.tick(nowMs)
     this.#changes.tick(nowMs)
     const isBeat = isDue(this.#replicas.quietBeatMs)
@@ -667,6 +685,9 @@ export class Replication {
     this.#closed = true
     this.#failover.close()
     this.#lease.close()
+    this.#replicas.close()
+    this.#evictions.close()
+    this.#pressure.close()
     this.#expiryTombstones.close()
     this.#copyMerge.close()
     this.#inbox.close()
@@ -710,7 +731,7 @@ export class Replication {
       slotsFoundTotal: this.#lostSlots.foundTotal,
       deposedTotal: this.#deposedTotal,
       conflictsTotal: this.#localReplicas.conflictsTotal,
-      refusedTotal: this.#localReplicas.refusedTotal,
+      refusedTotal: this.#pressure.refusedTotal,
       staleEntriesDiscardedTotal: this.#watermarks.staleEntriesDiscardedTotal,
       /** Copies of this member that were in sync and differed from their primary. */
       differedTotal: this.#localReplicas.differedTotal,
@@ -790,11 +811,10 @@ export class Replication {
   /** Returns false if the message has to be applied again later. */
   #applySnapshot(link: PeerLink, message: Buffer): boolean {
     const refused = new Set<number>()
-    const apply = (entry: Entry, slot: number, kind: SnapshotKind): void => {
-      if (this.#localReplicas.snapshotEntry(link.peer, entry, slot, kind) === 'full') refused.add(slot)
+    const apply = (entry: Entry, slot: number): void => {
+      if (this.#localReplicas.mergeCopied(entry, slot) === 'full') refused.add(slot)
     }
     const number = readSnapshotMessage(message, apply, (slot) => {
-      this.#localReplicas.snapshotBegins(link.peer, slot)
       if (this.#table.isPrimary(slot)) {
         // A merge of many entries takes longer than the timers, which begin with the return.
         this.#expectMerge()
@@ -823,8 +843,7 @@ export class Replication {
     const nowMs = this.#context.clock.now()
     const deletable = new SlotSet()
     for (const slot of slots) {
-      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS)
-        deletable.add(slot)
+      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= 0) deletable.add(slot)
     }
     const wanted = this.#view.copyCount - 1
     this.#ackWaiters.spans([...deletable], wanted, IN_SYNC_SPAN_MS, IN_SYNC_BEFORE_DELETE_MS, (spansMs) => {

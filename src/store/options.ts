@@ -11,9 +11,8 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
- * A further part that `roomBytes` leaves out. It takes the writes that several primaries send to a
- * replica at the same time. Higher: fewer entries fit into members that may not evict. Lower: more
- * bursts leave entries without a replica.
+ * A further part that a member with replicas keeps free. It takes the writes that several primaries
+ * send at the same time. Higher: fewer entries fit. Lower: more bursts exceed the memory limit.
  */
 export const HEADROOM_SHARE = 1 / 32
 /**
@@ -59,6 +58,13 @@ export const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
  * removals.
  */
 export const REMOVED_SHARE = 1 / 1024
+
+/**
+ * The limits of an access epoch: a part of the memory that new entries fill, and a time. Lower:
+ * copies agree better on the last read of an entry, and more reads are reported to them.
+ */
+export const EPOCH_SHARE = 1 / 8
+export const MAX_EPOCH_MS = 240_000
 
 // Advice on size.
 

@@ -4,7 +4,7 @@
  *
  * - Memory: an arena of fixed segments (`arena.ts`) has records, the hash table and both sorted
  *   indexes. Together with small tables outside it, this is `allocatedBytes`, which stays below
- *   `maxMemoryBytes`, except to complete an atomic unit.
+ *   `maxMemoryBytes`, except to complete an atomic unit, or until other primaries have evicted.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`sorted-index.ts`, `key-search.ts`).
  * - Overwrites: in place if the new record fits, else in a new block.
@@ -33,16 +33,18 @@ import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { LARGE_SLOT_ENTRIES, slotOf } from '../model/slot.ts'
+import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { DATABASES, LEASES } from '../model/stored-key.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
+import { AccessEpochs } from './eviction/access-epochs.ts'
 import { EvictionRanking, idleMsOf } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'
 import { SizeAdvisor } from './eviction/size-advisor.ts'
 import { Sweeper } from './eviction/sweeper.ts'
 import { BatchLookup } from './indexes/batch-lookup.ts'
-import { FIXED_BYTES, Indexes } from './indexes/indexes.ts'
+import { FIXED_BYTES, INDEX_BYTES, Indexes } from './indexes/indexes.ts'
 import { KeySearch } from './indexes/key-search.ts'
 import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
@@ -98,6 +100,7 @@ const TAG_STEPS = 256
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
+  growthBytes = 0
   readonly unit: AtomicUnit = new AtomicUnit()
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
@@ -105,6 +108,8 @@ export class SlabStore implements Store {
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
   readonly #advisor = new SizeAdvisor()
+  readonly #epochs = new AccessEpochs()
+  readonly #onAccess: StoreOptions['onAccess']
   readonly #evictor: Evictor
   readonly #finder: BatchLookup
   readonly #search: KeySearch
@@ -141,6 +146,7 @@ export class SlabStore implements Store {
   constructor(options: StoreOptions, random: Random) {
     const { maxMemoryBytes } = options
     this.#onTagInvalidated = options.onTagInvalidated
+    this.#onAccess = options.onAccess
     this.#ghostBytes = Math.floor(maxMemoryBytes * GHOST_SHARE)
     this.#eviction = new EvictionRanking(options.evictionPolicy, this.#ghostBytes)
     this.#reservedBytes = options.reservedBytes ?? 0
@@ -203,7 +209,7 @@ export class SlabStore implements Store {
     const { tables } = this.#indexes
     const known = handle !== undefined && handle.revision === this.#revision
     const hash = known ? handle.hash : this.#indexes.hashOf(key, start, end)
-    if (this.#read(known ? handle.address : tables.find(slot, hash, key, start, end), nowMs, into)) return true
+    if (this.#read(known ? handle.address : tables.find(slot, hash, key, start, end), slot, nowMs, into)) return true
     this.#noteMiss(key, start, end, hash, nowMs)
     return false
   }
@@ -216,14 +222,33 @@ export class SlabStore implements Store {
   }
 
   /** Returns a visible entry in `into`, and counts the access. */
-  #read(address: number, nowMs: number, into: Entry): boolean {
+  #read(address: number, slot: number, nowMs: number, into: Entry): boolean {
     if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
-    const { records } = this.#indexes
-    records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
-    records.readInto(address, into)
+    this.#indexes.records.readInto(address, into)
+    this.#access(address, into, slot, nowMs)
     this.hits.note(into.key, into.keyStart, into.keyEnd)
     this.#advisor.hits++
     return true
+  }
+
+  #access(address: number, entry: Entry, slot: number, nowMs: number): void {
+    const { records } = this.#indexes
+    const before = records.lastAccessOf(address)
+    const mark = this.#eviction.onRead(before, nowMs)
+    records.setLastAccess(address, mark)
+    if (this.#epochs.isFirstAccess(before) && this.#eviction.scope !== 'none') this.#onAccess?.(entry, slot, mark)
+  }
+
+  touch(key: Buffer, start: number, end: number, nowMs: number): void {
+    const address = this.#find(key, start, end)
+    if (address === 0) return
+    this.#indexes.records.readInto(address, this.#scanned)
+    this.#access(address, this.#scanned, slotOf(key, start, end), nowMs)
+  }
+
+  setAccessMark(key: Buffer, start: number, end: number, mark: number): void {
+    const address = this.#find(key, start, end)
+    if (address !== 0) this.#indexes.records.setLastAccess(address, mark)
   }
 
   peek(
@@ -248,7 +273,7 @@ export class SlabStore implements Store {
   }
 
   getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
-    if (this.#read(this.#addressAt(batch, i), nowMs, into)) return true
+    if (this.#read(this.#addressAt(batch, i), batch.slot[i] as number, nowMs, into)) return true
     this.#noteMiss(batch.buffer, batch.keyStart[i] as number, batch.keyEnd[i] as number, batch.hash[i] as number, nowMs)
     return false
   }
@@ -277,7 +302,8 @@ export class SlabStore implements Store {
     handle?: EntryHandle,
     delta?: Delta,
   ): ApplyOutcome {
-    const { tables, records, rules, writers } = this.#indexes
+    const { arena, tables, records, rules, writers } = this.#indexes
+    this.growthBytes = 0
     if (rules.covers(entry.key, entry.keyStart, entry.keyEnd, creationMs(entry), creationCounter(entry))) return 'stale'
     const known = handle !== undefined && handle.revision === this.#revision
     const hash = known ? handle.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
@@ -312,11 +338,15 @@ export class SlabStore implements Store {
     this.#revision++
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
-    this.#evictor.begin(nowMs, old)
+    const isCopy = !this.#evictor.ownSlots.has(slot)
+    const oldBytes = old === 0 ? 0 : arena.sizeOf(old) * UNIT_BYTES + INDEX_BYTES
+    this.#evictor.begin(nowMs, old, isCopy)
     if (delta !== undefined && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
     const applied =
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
+      this.growthBytes = this.#indexes.bytesFor(source) - oldBytes
+      if (old === 0) this.#epochs.onInsert(this.growthBytes / UNIT_BYTES, arena.limitUnits, nowMs)
       this.#advisor.onWritten(hash)
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
@@ -324,7 +354,9 @@ export class SlabStore implements Store {
     }
     writers.release(writer)
     this.#clearIfEmpty()
-    if (this.unit.admission === 'admitted' && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta)
+    const mayOverdraw =
+      isCopy || this.unit.admission === 'admitted' || this.#evictor.othersMayFree(records.unitsFor(source))
+    if (mayOverdraw && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta)
     if (old === 0) this.#evictor.remember(source, hash, mark, nowMs)
     return 'full'
   }
@@ -352,9 +384,56 @@ export class SlabStore implements Store {
     return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasRoom(nowMs)
   }
 
+  get ownSlots(): SlotSet {
+    return this.#evictor.ownSlots
+  }
+
+  set ownSlots(slots: SlotSet) {
+    this.#evictor.ownSlots = slots
+  }
+
+  get yieldingBytes(): number {
+    return this.#evictor.yieldingUnits * UNIT_BYTES
+  }
+
+  set yieldingBytes(bytes: number) {
+    this.#evictor.yieldingUnits = Math.floor(bytes / UNIT_BYTES)
+  }
+
+  get capacityBytes(): number {
+    return this.#indexes.arena.limitUnits * UNIT_BYTES
+  }
+
+  get headroomBytes(): number {
+    return Math.floor(this.capacityBytes * HEADROOM_SHARE)
+  }
+
+  get freeBytes(): number {
+    return this.#evictor.freeUnits * UNIT_BYTES - Math.floor(this.capacityBytes * RESERVE_SHARE)
+  }
+
   get roomBytes(): number {
-    const keptUnits = this.#indexes.arena.limitUnits * (RESERVE_SHARE + HEADROOM_SHARE)
-    return Math.max(0, Math.floor(this.#evictor.availableUnits - keptUnits)) * UNIT_BYTES
+    return this.#evictor.availableUnits * UNIT_BYTES - Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
+  }
+
+  bytesFor(entry: Entry): number {
+    return this.#indexes.bytesFor(entry)
+  }
+
+  isEvictable({ expiresAtMs }: Entry): boolean {
+    return this.#eviction.scope === 'all' || (this.#eviction.scope === 'volatile' && expiresAtMs !== NEVER)
+  }
+
+  evict(slots: SlotSet, nowMs: number, spared?: Entry): number {
+    this.#revision++
+    this.#evictor.begin(nowMs, spared === undefined ? 0 : this.#find(spared.key, spared.keyStart, spared.keyEnd))
+    return this.#evictor.evictFrom(slots)
+  }
+
+  victimSlot(slots: SlotSet, nowMs: number): number {
+    if (this.hasHiddenEntries && this.#removeHidden() > 0) return -1
+    this.#evictor.begin(nowMs, 0)
+    return this.#evictor.victimSlot(slots)
   }
 
   get isOverLimit(): boolean {
@@ -378,7 +457,7 @@ export class SlabStore implements Store {
   hasRoom(nowMs: number): boolean {
     this.#revision++
     this.#evictor.begin(nowMs, 0)
-    const hasRoom = this.#evictor.makeRoom(1)
+    const hasRoom = this.#evictor.makeRoom(1) || this.#evictor.othersMayFree(1)
     this.#clearIfEmpty()
     return hasRoom
   }
@@ -419,7 +498,7 @@ export class SlabStore implements Store {
   scanSlot(
     slot: number,
     from: number | null,
-    visit: (entry: Entry) => boolean,
+    visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden: number = Number.POSITIVE_INFINITY,
   ): number | null {
     let next: number | null = null
@@ -432,7 +511,7 @@ export class SlabStore implements Store {
         return true
       }
       this.#indexes.records.readInto(address, this.#scanned)
-      if (!visit(this.#scanned)) next = hash + 1
+      if (!visit(this.#scanned, this.#indexes.records.lastAccessOf(address))) next = hash + 1
       return true
     })
     return next
@@ -440,6 +519,10 @@ export class SlabStore implements Store {
 
   slotEntries(slot: number): number {
     return this.#indexes.tables.count(slot)
+  }
+
+  slotBytes(slot: number): number {
+    return (this.#indexes.slotUnits[slot] as number) * UNIT_BYTES + this.slotEntries(slot) * INDEX_BYTES
   }
 
   slotLive(slot: number, database: number): number {
@@ -506,6 +589,7 @@ export class SlabStore implements Store {
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
     this.#advisor.tick(nowMs)
+    this.#epochs.tick(nowMs)
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
@@ -534,6 +618,12 @@ export class SlabStore implements Store {
     this.#removeHidden()
     this.#clearIfEmpty()
     return true
+  }
+
+  isInvalidated(entry: Entry): boolean {
+    const { rules, tagRules } = this.#indexes
+    if (entry.tagsLength > 0 && tagRules.covers(entry)) return true
+    return rules.covers(entry.key, entry.keyStart, entry.keyEnd, creationMs(entry), creationCounter(entry))
   }
 
   invalidateTags(rules: readonly TagRule[], nowMs: number): void {

@@ -8,6 +8,9 @@
  * Tombstones are entries with a key, a version and a slot. They count in `bytes` and in digests,
  * and only `peek` and `scanSlot` return them. An expired entry is hidden from `get` and `search` at
  * once, and is removed by the next `sweep` or before any other entry is evicted.
+ *
+ * The store evicts only from `ownSlots`. An entry of another slot is a copy that its primary has
+ * admitted, so it may exceed the limit by `MAX_OVERDRAFT_BYTES` until that primary has evicted.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -20,6 +23,7 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
+import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
@@ -76,6 +80,11 @@ export interface StoreOptions {
    * removed as an expired one.
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
+  /**
+   * A read that the other copies of the entry should learn of (`eviction/access-epochs.ts`), with
+   * the new access mark. Called like `onDrop`.
+   */
+  readonly onAccess?: (entry: Entry, slot: number, accessMark: number) => void
   /** The rule for a prefix or a database removes an entry. Called like `onDrop`. */
   readonly onInvalidated?: (entry: Entry) => void
   /** Memory outside the store that counts against its limit, in bytes. Default: 0. */
@@ -147,6 +156,12 @@ export interface Store {
    */
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
+  /** Counts a read that another copy has served as an access. O(1). */
+  touch(key: Buffer, start: number, end: number, nowMs: number): void
+
+  /** Takes over the last access and the reuses of an entry from another copy. O(1). */
+  setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
+
   /** The keys for which `get` and `getAt` have returned true, and false. */
   readonly hits: KeySampler
   readonly misses: KeySampler
@@ -194,11 +209,48 @@ export interface Store {
   /** False if an entry that grows by `bytes` would be refused. Removes nothing. O(1). */
   mayGrow(bytes: number, nowMs: number): boolean
 
+  /** The slots that the store evicts from. The set may change later. Default: all. */
+  ownSlots: SlotSet
+
+  /** The memory of copies that their owner gives up if writes need it. Counts as evictable. */
+  yieldingBytes: number
+
+  /** The part of the limit that entries and their indexes can use. */
+  readonly capacityBytes: number
+
+  /** The memory that a member with replicas keeps free for writes that are on their way. */
+  readonly headroomBytes: number
+
+  /** The bytes that can be added without an eviction. Negative if the reserve is in use. O(1). */
+  readonly freeBytes: number
+
   /**
-   * The bytes that can be added while `HEADROOM_SHARE` stays free, or `Infinity` if all entries may
-   * be evicted. Expired and hidden entries count as used until they are removed. O(1).
+   * The bytes that can be added if everything evictable is evicted, while the headroom stays free.
+   * May be negative. Expired and hidden entries count as used until they are removed. O(1).
    */
   readonly roomBytes: number
+
+  /** About the memory that an entry takes, with its part of the indexes. O(1). */
+  bytesFor(entry: Entry): number
+
+  /** By how much the last `apply` has raised the used memory, apart from its evictions. */
+  readonly growthBytes: number
+
+  /** Whether the policy allows to evict a live entry like this one. */
+  isEvictable(entry: Entry): boolean
+
+  /**
+   * Evicts one entry from the part of `slots` that is in `ownSlots`, or removes an expired one, but
+   * not the key of `spared`. Returns its `bytesFor`, or 0 if none was found. Callers should pass
+   * the same set each time: a new one costs O(slots), a known one O(log n).
+   */
+  evict(slots: SlotSet, nowMs: number, spared?: Entry): number
+
+  /**
+   * The slot of the entry that the policy would evict from `slots`, own or not. -1 if there is
+   * none, or if the call has removed hidden entries instead.
+   */
+  victimSlot(slots: SlotSet, nowMs: number): number
 
   /** Whether entries that may not be evicted exceed the limit. O(1). */
   readonly isOverLimit: boolean
@@ -236,10 +288,18 @@ export interface Store {
    * position is valid for this store and slot. Also stops after more than `mostHidden` entries
    * that a rule has hidden.
    */
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
+  scanSlot(
+    slot: number,
+    from: number | null,
+    visit: (entry: Entry, accessMark: number) => boolean,
+    mostHidden?: number,
+  ): number | null
 
   /** Number of entries of a slot, including tombstones, expired and hidden ones. O(1). */
   slotEntries(slot: number): number
+
+  /** About the memory of these entries. O(1). */
+  slotBytes(slot: number): number
 
   /**
    * Number of entries of a slot and database without tombstones. Expired entries that were not
@@ -301,6 +361,9 @@ export interface Store {
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 
+  /** Whether a rule for its database, a prefix or a tag covers the entry. */
+  isInvalidated(entry: Entry): boolean
+
   /** Whether entries that a rule has hidden may still wait for `sweep`. */
   readonly hasHiddenEntries: boolean
 
@@ -323,7 +386,7 @@ export interface Store {
   /**
    * Until `endLoad`, entries are applied faster, because they are added to the indexes for searches
    * at the end. Only for an empty store. Everything else works meanwhile. The first search or
-   * eviction does what `endLoad` does, which takes seconds for millions of entries.
+   * move of an entry does what `endLoad` does, which takes seconds for millions of entries.
    */
   beginLoad(): void
 
@@ -331,7 +394,10 @@ export interface Store {
 
   setEvictionPolicy(policy: EvictionPolicy): void
 
-  /** Changes the memory limit. After a lower one, `sweep` evicts entries and releases memory. */
+  /**
+   * Changes the memory limit. After a lower one, `sweep` evicts entries if all slots are own ones,
+   * and releases the memory that has become free.
+   */
   setMaxMemory(bytes: number): void
 
   /** Gets all later changes. */

@@ -156,8 +156,9 @@ export class BatchRunner {
   /** False, without any change, if there is no memory or not yet, or a lease may have to end. */
   #set(batch: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = batch
-    if (this.#context.store.mayHaveLeases(batch.slot[i] as number)) return false
-    if (!this.#largeWrites.mayBegin((batch.valueEnd[i] as number) - (batch.keyStart[i] as number))) return false
+    const slot = batch.slot[i] as number
+    if (this.#context.store.mayHaveLeases(slot)) return false
+    if (!this.#largeWrites.mayBegin(slot, (batch.valueEnd[i] as number) - (batch.keyStart[i] as number))) return false
     const handle = this.#handle
     const entry = this.#written
     const held = this.#context.store.handleAt(batch, i, nowMs, handle)
@@ -165,17 +166,17 @@ export class BatchRunner {
     entry.setValue(buffer, batch.valueStart[i] as number, batch.valueEnd[i] as number)
     entry.event = handle.live ? EventCode.Set : EventCode.Set + EVENT_NEW_KEY
     this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
-    return this.#context.ownership.write(entry, batch.slot[i] as number, handle) !== 'full'
+    return this.#context.ownership.write(entry, slot, handle) !== 'full'
   }
 
   /** Returns the size of the result, or -1, without any change, after an error. */
   #operate(batch: OperationBatch, i: number, each: OnOutcome): number {
     const operation = batch.operations[i] as Operation
     const { code } = operation
-    if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
+    const slot = batch.slot[i] as number
+    if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(slot, operation.bytes)) return -1
     if (this.#disk.delays(operation)) return -1
     const operations = this.#operations
-    const slot = batch.slot[i] as number
     const { found, handle } = operations.state
     const outcome =
       code === Op.Get

@@ -1,5 +1,5 @@
 /**
- * Large writes: writes that wait until the store and the replication streams have room for them.
+ * Large writes: writes that wait until all copies and the replication streams have room for them.
  *
  * A large value can evict thousands of small entries from a full store. The evictions run in steps
  * of a few milliseconds, so that other requests are executed in between. Large writes are executed
@@ -24,6 +24,7 @@ const BACKLOG_WAIT_SHARE = 1 / 5
 const BACKLOG_CHECK_MS = 1
 
 interface Waiting {
+  readonly slot: number
   readonly bytes: number
   readonly begin: () => void
   /** By `Clock.now`. */
@@ -43,14 +44,14 @@ export class LargeWrites {
   }
 
   /** Whether a write of this size may be executed now. If not, it has to `wait`. */
-  mayBegin(bytes: number): boolean {
+  mayBegin(slot: number, bytes: number): boolean {
     if (bytes < LARGE_BYTES) return true
-    return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(bytes)
+    return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(slot, bytes)
   }
 
   /** Calls `begin` when there is room: the write has to be executed within that call. */
-  wait(bytes: number, begin: () => void): void {
-    this.#waiting.push({ bytes, begin, arrivedMs: this.#context.clock.now() })
+  wait(slot: number, bytes: number, begin: () => void): void {
+    this.#waiting.push({ slot, bytes, begin, arrivedMs: this.#context.clock.now() })
     if (this.#waiting.length > 1) return
     this.#startedMs = this.#context.clock.now()
     this.#context.clock.soon(this.#run)
@@ -67,7 +68,7 @@ export class LargeWrites {
         clock.after(BACKLOG_CHECK_MS, this.#run)
         return
       }
-      if (!this.#makeRoom(first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
+      if (!this.#makeRoom(first.slot, first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
       // It stays the first meanwhile, so that `begin` cannot start a second run.
       first.begin()
       waiting.shift()
@@ -76,8 +77,10 @@ export class LargeWrites {
     if (waiting.length > 0) clock.soon(this.#run)
   }
 
-  #makeRoom(bytes: number): boolean {
-    const { hybrid, limits, store } = this.#context
-    return store.makeRoom(Math.min(bytes, limits.maxKeyBytes + limits.maxValueBytes), hybrid.physicalMs(), STEPS)
+  #makeRoom(slot: number, requestBytes: number): boolean {
+    const { hybrid, limits, ownership, store } = this.#context
+    const bytes = Math.min(requestBytes, limits.maxKeyBytes + limits.maxValueBytes)
+    // The replicas come first, because their evictions free memory here too.
+    return ownership.makeRoomInCopies(slot, bytes, STEPS) && store.makeRoom(bytes, hybrid.physicalMs(), STEPS)
   }
 }

@@ -201,9 +201,9 @@ export class RequestRouter {
 
   #execute(pending: Pending, admission: 'execute' | 'fetch'): void {
     const { request } = pending
-    if (!pending.hasRoom && !this.#largeWrites.mayBegin(request.bytes)) {
+    if (!pending.hasRoom && !this.#largeWrites.mayBegin(request.slot, request.bytes)) {
       request.timing?.enter('queue')
-      this.#largeWrites.wait(request.bytes, () => {
+      this.#largeWrites.wait(request.slot, request.bytes, () => {
         pending.hasRoom = true
         this.#attempt(pending)
       })

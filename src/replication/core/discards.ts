@@ -43,6 +43,10 @@ export class Discards {
     this.#continueSoon()
   }
 
+  get isAnyPending(): boolean {
+    return this.#pending.length > 0
+  }
+
   isPending(slot: number): boolean {
     return this.#pending.some((discard) => discard.slot === slot)
   }

@@ -6,6 +6,8 @@ import type { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import type { RequestBatch } from '../../model/request-batch.ts'
+import { LARGE_SLOT_ENTRIES } from '../../model/slot.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import type { StoreLog } from '../../model/store-log.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp, Version } from '../../model/version.ts'
@@ -16,8 +18,19 @@ export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 export interface SlotStore {
   readonly log: StoreLog | null
   readonly unit: AtomicUnit
-  isOverdrawn(nowMs: number): boolean
+  ownSlots: SlotSet
+  yieldingBytes: number
+  readonly capacityBytes: number
+  readonly headroomBytes: number
+  readonly freeBytes: number
   readonly roomBytes: number
+  readonly growthBytes: number
+  bytesFor(entry: Entry): number
+  isEvictable(entry: Entry): boolean
+  evict(slots: SlotSet, nowMs: number, spared?: Entry): number
+  victimSlot(slots: SlotSet, nowMs: number): number
+  touch(key: Buffer, start: number, end: number, nowMs: number): void
+  setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
   readonly isOverLimit: boolean
   readonly highestStamp: Stamp
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult
@@ -25,12 +38,19 @@ export interface SlotStore {
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
+  scanSlot(
+    slot: number,
+    from: number | null,
+    visit: (entry: Entry, accessMark: number) => boolean,
+    mostHidden?: number,
+  ): number | null
   slotEntries(slot: number): number
+  slotBytes(slot: number): number
   slotDigest(slot: number): { readonly high: number; readonly low: number }
   dropSlot(slot: number, most: number): number
   readonly rules: Iterable<InvalidationRule>
   invalidate(rule: InvalidationRule, nowMs: number): boolean
+  isInvalidated(entry: Entry): boolean
   readonly hasHiddenEntries: boolean
   readonly tagRules: {
     readonly last: number
@@ -39,4 +59,9 @@ export interface SlotStore {
   }
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
   forgetRules(nowMs: number, keepsOld: boolean): Stamp | null
+}
+
+/** The digest of a slot, or `null` if it includes entries that a rule has hidden. */
+export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
+  return store.hasHiddenEntries && store.slotEntries(slot) > LARGE_SLOT_ENTRIES ? null : store.slotDigest(slot)
 }

@@ -98,7 +98,8 @@ export class SlotTable {
   /** Slots without a known term. Must not be modified. */
   readonly unowned = SlotSet.all()
   readonly #inSync = new SlotSet()
-  readonly #primaries = new SlotSet()
+  /** The slots that this member is primary of. Must not be modified. */
+  readonly primarySlots = new SlotSet()
   /** Number of slots that were transferred and whose new owner has not confirmed yet. */
   migrating = 0
   /** Slots in which this member is primary, candidate or migrating. Must not be modified. */
@@ -175,12 +176,12 @@ export class SlotTable {
 
   /** Number of slots that this member is primary of. */
   get primaries(): number {
-    return this.#primaries.size
+    return this.primarySlots.size
   }
 
   /** A copy of the set of slots that this member is primary of. */
   primarySet(): SlotSet {
-    return this.#primaries.copy()
+    return this.primarySlots.copy()
   }
 
   /**
@@ -249,6 +250,11 @@ export class SlotTable {
     this.#hasCopy[slot] = 0
     this.restored.delete(slot)
     this.#mergedInto[slot] = 'any'
+    this.markIncomplete(slot)
+  }
+
+  /** The copy has lost entries, so it does not count as in sync even if its owner is dead. */
+  markIncomplete(slot: number): void {
     this.#silentTerm[slot] = null
     this.markOutOfSync(slot)
   }
@@ -355,7 +361,7 @@ export class SlotTable {
 
   /** The slots that this member is primary of, by term. */
   primariesByTerm(): Map<Term, SlotSet> {
-    return this.byTerm(this.#primaries)
+    return this.byTerm(this.primarySlots)
   }
 
   /** Groups slots by their terms, which must be known. */
@@ -411,8 +417,8 @@ export class SlotTable {
     if (before === Role.Migrating) this.migrating--
     if (role === Role.Migrating) this.migrating++
     if (before === Role.Primary || role === Role.Primary) {
-      if (role === Role.Primary) this.#primaries.add(slot)
-      else this.#primaries.delete(slot)
+      if (role === Role.Primary) this.primarySlots.add(slot)
+      else this.primarySlots.delete(slot)
       this.#primariesChanged()
     }
     this.#routesChanged()

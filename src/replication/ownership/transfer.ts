@@ -179,12 +179,6 @@ export class OwnershipTransfer {
     return false
   }
 
-  /** Whether this member would still accept the transfer with this number. */
-  isAwaited(number: number, nowMs: number): boolean {
-    this.#expireOffers(nowMs)
-    return this.#awaited.has(number)
-  }
-
   #expireOffers(nowMs: number): void {
     for (const number of this.#awaited.keys()) {
       const request = this.#requests.get(number)

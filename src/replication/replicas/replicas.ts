@@ -11,25 +11,21 @@
  * replicas and get the writes that it has missed (`missed-writes.ts`). After
  * `UNREACHABLE_AFTER_MS`, or if its backlog was dropped, they are assigned its slots. Only the
  * primary decides this.
- *
- * A write that needs memory is refused unless all copies of its slot have room for it. Otherwise a
- * full replica would lack the entry, and even a planned stop of the primary would lose it.
  */
 
 import assert from 'node:assert/strict'
-import { CallKind } from '../../model/call-kind.ts'
 import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
-import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
-import { ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
-import type { ApplyResult } from '../core/slot-store.ts'
+import { type ApplyResult, digestOf } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
+import type { Evictions } from '../memory/evictions.ts'
 import {
   COMPARED_SLOTS,
   MAX_COMPARE_BACKLOG_BYTES,
@@ -43,9 +39,10 @@ import {
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
 import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
-import { SnapshotKind, SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
+import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
 import { MissedWrites } from './missed-writes.ts'
+import { Snapshots } from './snapshots.ts'
 
 const NOBODY: readonly ReplicationSender[] = []
 
@@ -54,7 +51,9 @@ export class Replicas {
   readonly #senders = new Map<string, ReplicationSender>()
   readonly #assignments: AssignmentCache
   readonly #missedWrites: MissedWrites
-  readonly #snapshots = new Map<string, SnapshotSender>()
+  readonly #evictions: Evictions
+  readonly #snapshots = new Map<ReplicationSender, Snapshots>()
+  readonly #snapshotSenders = new Map<string, SnapshotSender>()
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
   /**
@@ -62,21 +61,18 @@ export class Replicas {
    * is not.
    */
   readonly #inSyncSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
-  /** Snapshots that were applied in this turn. They share a frame. */
-  #applied = new Map<ReplicationSender, SlotSet>()
   /** Live members that this member cannot stream to. */
   #unreachable: ReadonlySet<string> = new Set()
   #dirty = true
   #epochs = 0
   /** The number of beats until the next background comparison. */
   #skippedBeats = 0
-  readonly #replaced = new Entry()
 
-  constructor(context: Context) {
+  constructor(context: Context, evictions: Evictions) {
     this.#context = context
+    this.#evictions = evictions
     this.#assignments = new AssignmentCache(context, this.#senders)
     this.#missedWrites = new MissedWrites(context.store, this)
-    context.calls.handle(CallKind.ResendEntry, (from, key) => this.#resend(from, key))
   }
 
   markDirty(): void {
@@ -119,7 +115,7 @@ export class Replicas {
   }
 
   snapshotSender(peer: PeerIdentity): SnapshotSender | undefined {
-    const snapshots = this.#snapshots.get(peer.name)
+    const snapshots = this.#snapshotSenders.get(peer.name)
     return snapshots?.peer.generation === peer.generation ? snapshots : undefined
   }
 
@@ -127,26 +123,33 @@ export class Replicas {
     if (this.sender(peer) !== undefined) return
     this.memberGone(peer.name)
     const { clock, discards, hybrid, store } = this.#context
-    this.#senders.set(
-      peer.name,
-      new ReplicationSender(peer, clock, hybrid, store.unit, {
-        nextEpoch: () => ++this.#epochs,
-        reset: () => this.markDirty(),
-        followsOtherPrimary: () => clock.after(REFOLLOW_MS, () => this.markDirty()),
-        observerChanged: () => this.#observersChanged(),
-      }),
-    )
-    this.#snapshots.set(peer.name, new SnapshotSender(peer, clock, store, discards, this.snapshotTotals))
+    const sender = new ReplicationSender(peer, clock, hybrid, store.unit, {
+      nextEpoch: () => ++this.#epochs,
+      reset: () => this.markDirty(),
+      followsOtherPrimary: () => clock.after(REFOLLOW_MS, () => this.markDirty()),
+      observerChanged: () => this.#observersChanged(),
+      declined: (replica) => this.#snapshots.get(replica)?.failAll(),
+      evictionRequested: (replica, bytes) => this.#evictions.requestedBy(replica, bytes),
+      read: (buffer, start, end) => store.touch(buffer, start, end, hybrid.physicalMs()),
+    })
+    this.#senders.set(peer.name, sender)
+    this.#snapshots.set(sender, new Snapshots(this.#context, sender, this.snapshotTotals))
+    this.#snapshotSenders.set(peer.name, new SnapshotSender(peer, clock, store, discards, this.snapshotTotals))
     this.#assignments.sendersChanged()
     this.markDirty()
   }
 
   memberGone(name: string): void {
-    this.#senders.get(name)?.close()
+    const sender = this.#senders.get(name)
+    if (sender !== undefined) {
+      this.#snapshots.get(sender)?.close()
+      this.#snapshots.delete(sender)
+      sender.close()
+    }
     this.#senders.delete(name)
     this.#assignments.sendersChanged()
-    this.#snapshots.get(name)?.fail()
-    this.#snapshots.delete(name)
+    this.#snapshotSenders.get(name)?.fail()
+    this.#snapshotSenders.delete(name)
     this.#observersChanged()
     this.markDirty()
   }
@@ -160,38 +163,23 @@ export class Replicas {
    * caller sets the version. `delta`: how the value follows from the previous one.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
-    if (!this.#fitsAllCopies(entry, slot)) return 'full'
+    const replicas = this.of(slot)
+    if (replicas.length > 0 && !this.#evictions.admit(entry, slot, replicas)) return 'full'
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
     if (outcome === 'applied') this.append(entry, slot, delta)
     return outcome
   }
 
-  #fitsAllCopies(entry: Entry, slot: number): boolean {
-    const roomBytes = this.roomBytes(slot)
-    const { store } = this.#context
-    if (entry.bytes <= roomBytes || entry.tombstone || store.unit.admission === 'admitted') return true
-    const replaced = this.#replaced
-    const isKnown = store.peek(entry.key, entry.keyStart, entry.keyEnd, replaced, slot)
-    return isKnown && entry.bytes - replaced.bytes <= roomBytes
-  }
-
-  /**
-   * The bytes that writes may add to the fullest copy of the slot, including that of this member.
-   * `Infinity` without replicas, and if all copies may evict.
-   */
-  roomBytes(slot: number): number {
-    const replicas = this.of(slot)
-    if (replicas.length === 0) return Number.POSITIVE_INFINITY
-    let least = this.#context.store.roomBytes
-    for (let i = 0; i < replicas.length; i++) least = Math.min(least, (replicas[i] as ReplicationSender).roomBytes)
-    return Math.max(0, least)
-  }
-
-  /** Streams a change of a slot that this member is primary of. */
+  /** Streams the entry that the store has just applied, in a slot that this member holds. */
   append(entry: Entry, slot: number, delta?: Delta): void {
     // The only member has nothing to do.
     if (this.#senders.size === 0) return
     const replicas = this.#bySlot[slot] as readonly ReplicationSender[]
+    const { store } = this.#context
+    // A tombstone frees the memory of an entry that may have been protected.
+    const isProtected = !store.isEvictable(entry) && (!entry.tombstone || store.growthBytes < 0)
+    for (let i = 0; i < replicas.length; i++)
+      (replicas[i] as ReplicationSender).memory.add(store.growthBytes, isProtected)
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) {
       for (const replica of replicas) {
         if (replica.hasPrevious(entry, slot)) replica.write((frames) => frames.delta(entry, delta))
@@ -202,15 +190,6 @@ export class Replicas {
     for (let i = 0; i < replicas.length; i++) (replicas[i] as ReplicationSender).writeEntry(entry)
   }
 
-  /**
-   * Writes a whole entry into the stream of a replica that lacks its previous version. Also if the
-   * slot was transferred since: the replica may be its new owner.
-   */
-  #resend(peer: PeerIdentity, key: Buffer): void {
-    const sender = this.sender(peer)
-    if (sender !== undefined) this.#writeWhole(sender, new Entry().setKey(key), slotOf(key, 0, key.length))
-  }
-
   /** The stored value, because that of `entry` may have moved in the store. */
   #writeWhole(replica: ReplicationSender, { key, keyStart, keyEnd }: Entry, slot: number): void {
     const stored = new Entry()
@@ -219,8 +198,12 @@ export class Replicas {
 
   /** `mayBeMissed`: the entry was evicted, and some copy may have an older one. */
   writeDrop(entry: Entry, slot: number, mayBeMissed: boolean = false): void {
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[])
-      sender.write((frames) => frames.drop(entry, mayBeMissed))
+    const replicas = this.of(slot)
+    for (let i = 0; i < replicas.length; i++) {
+      const replica = replicas[i] as ReplicationSender
+      replica.memory.add(-this.#context.store.bytesFor(entry))
+      replica.writeDrop(entry, mayBeMissed)
+    }
   }
 
   /** Sends the purge watermark of a slot to its replicas, which may have to take over. */
@@ -342,8 +325,8 @@ export class Replicas {
       this.#reconcile(this.#context.table.primarySet(), null)
     }
     this.#missedWrites.tick()
-    for (const sender of this.#senders.values())
-      if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, nowMs)
+    for (const [sender, snapshots] of this.#snapshots)
+      if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, snapshots, nowMs)
   }
 
   /**
@@ -365,6 +348,10 @@ export class Replicas {
         this.#dirty = true
       }
     })
+  }
+
+  close(): void {
+    for (const snapshots of this.#snapshots.values()) snapshots.close()
   }
 
   /** Live members that this member cannot stream to. */
@@ -460,7 +447,8 @@ export class Replicas {
     return kept
   }
 
-  #advance(sender: ReplicationSender, nowMs: number): void {
+  #advance(sender: ReplicationSender, snapshots: Snapshots, nowMs: number): void {
+    this.#writeInSync(sender, SlotSet.of(snapshots.takeFinished()))
     const compared = new SlotSet()
     forEachRun(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.runEnd, (from, to) => {
       if (!sender.hasReadStateFrame(from)) return
@@ -472,7 +460,7 @@ export class Replicas {
       // The replica has read the digest or the whole snapshot, and does not report that it is in
       // sync.
       for (let slot = from; slot < to; slot++) {
-        if (state === ReplicaState.Comparing) this.#sendSnapshot(sender, slot)
+        if (state === ReplicaState.Comparing) snapshots.begin(slot)
         else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
       }
     })
@@ -517,7 +505,7 @@ export class Replicas {
   }
 
   #digests(slots: SlotSet): DigestCheck[] {
-    return Array.from(slots, (slot) => ({ slot, ...this.#context.store.slotDigest(slot) }))
+    return Array.from(slots, (slot) => ({ slot, digest: digestOf(this.#context.store, slot) }))
   }
 
   /** Must come before a comparison of copies and before a transfer record. */
@@ -528,41 +516,12 @@ export class Replicas {
     if (held.size > 0) sender.write((frames) => frames.heldCheckpoints(held))
   }
 
-  #sendSnapshot(sender: ReplicationSender, slot: number): void {
-    const snapshots = this.snapshotSender(sender.peer)
-    if (snapshots === undefined || !snapshots.isOpen) return
-    sender.setState(slot, ReplicaState.SendingSnapshot)
-    const begunMs = sender.sinceMs.get(slot)
-    snapshots.send({
-      slot,
-      since: ZERO_STAMP,
-      kind: SnapshotKind.Fill,
-      done: (delivered) => {
-        // A newer snapshot may be in progress.
-        if (sender.state(slot) !== ReplicaState.SendingSnapshot || sender.sinceMs.get(slot) !== begunMs) return
-        if (delivered) this.#snapshotApplied(sender, slot)
-        else sender.setState(slot, ReplicaState.Streaming)
-      },
-    })
-  }
-
-  #snapshotApplied(sender: ReplicationSender, slot: number): void {
-    if (this.#applied.size === 0) this.#context.clock.soon(() => this.#writeInSync())
-    addToGroup(this.#applied, sender, slot)
-  }
-
-  #writeInSync(): void {
-    const { table } = this.#context
-    const applied = this.#applied
-    this.#applied = new Map()
-    for (const [sender, slots] of applied) {
-      for (const slot of slots)
-        if (!table.isPrimary(slot) || sender.state(slot) !== ReplicaState.SendingSnapshot) slots.delete(slot)
-      sender.setStates(slots, ReplicaState.SnapshotSent)
-      sender.noteStateFrame(slots)
-      for (const [term, some] of table.byTerm(slots))
-        sender.write((frames) => frames.complete(term, this.#digests(some)))
-    }
+  /** The snapshots of the slots are in the stream. */
+  #writeInSync(sender: ReplicationSender, slots: SlotSet): void {
+    sender.setStates(slots, ReplicaState.SnapshotSent)
+    sender.noteStateFrame(slots)
+    for (const [term, some] of this.#context.table.byTerm(slots))
+      sender.write((frames) => frames.complete(term, this.#digests(some)))
   }
 
   /**

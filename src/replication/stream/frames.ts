@@ -1,7 +1,7 @@
 /**
  * The frames of the replication stream and of snapshots. `peer.proto` describes the layout.
  */
-import { ByteReader, ByteWriter, copyBytes } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
 import type { Delta } from '../../model/delta.ts'
 import { encodeDelta } from '../../model/delta-codec.ts'
@@ -13,6 +13,7 @@ import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
 import { encodeTerm, type Term } from '../../placement/index.ts'
 import { encodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
+import type { MemoryReport } from './replica-memory.ts'
 
 export const FrameType = {
   Entry: 1,
@@ -30,6 +31,8 @@ export const FrameType = {
   HeldCheckpoints: 14,
   Unit: 15,
   Rule: 16,
+  Snapshot: 17,
+  Accesses: 18,
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
@@ -40,8 +43,8 @@ export const FRAME_HEADER_BYTES = 5
 
 export interface DigestCheck {
   readonly slot: number
-  readonly high: number
-  readonly low: number
+  /** `null` if it includes hidden entries, which the copies remove at different times. */
+  readonly digest: { readonly high: number; readonly low: number } | null
 }
 
 /** What the sender had read when it closed a message or heartbeat. */
@@ -92,15 +95,17 @@ export class FrameWriter {
   readonly #writer = new ByteWriter()
   /** Apart from the other frames, so that these stay consecutive and are looked up together. */
   readonly #changes = new ByteWriter(1024)
-  /** The position of the body of the last unit. */
+  readonly #accesses = new ByteWriter(1024)
+  /** The positions of the bodies of the last unit and the last snapshot frame. */
   #unitAt = 0
+  #snapshotAt = 0
 
   constructor() {
     this.reset()
   }
 
   get bytes(): number {
-    return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length
+    return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length + this.#accesses.length
   }
 
   /** Adds a change for a member that observes this one. `null`: any key may have changed. */
@@ -115,6 +120,30 @@ export class FrameWriter {
     copyBytes(key, keyStart, keyEnd, buffer, at + 3)
     if (origin === '') this.#changes.u8(0)
     else this.#changes.text(origin)
+  }
+
+  /** Adds a read of an entry, with its access mark. */
+  access({ key, keyStart, keyEnd }: Entry, accessMark: number): void {
+    this.#accesses
+      .u32(accessMark)
+      .u16(keyEnd - keyStart)
+      .raw(key, keyStart, keyEnd)
+  }
+
+  /** The calls of `snapshotEntry` until `endSnapshot` are a part of the snapshot of a slot. */
+  beginSnapshot(slot: number, isFirst: boolean): void {
+    this.#snapshotAt = this.#begin(FrameType.Snapshot)
+    this.#writer.u16(slot).u8(isFirst ? 1 : 0)
+  }
+
+  snapshotEntry(entry: Entry, accessMark: number): void {
+    const at = this.#writer.u32(accessMark).u32(0).length
+    encodeEntry(this.#writer, entry)
+    this.#end(at)
+  }
+
+  endSnapshot(): void {
+    this.#end(this.#snapshotAt)
   }
 
   entry(entry: Entry): void {
@@ -205,6 +234,7 @@ export class FrameWriter {
   /** Returns the whole message and starts the next one. */
   finish(epoch: number, sequence: number, stamp: Stamp, progress: Progress, memory: MessagePool | null = null): Buffer {
     if (this.#changes.length > 0) this.#writer.u8(FrameType.Changes).block(this.#changes.view())
+    if (this.#accesses.length > 0) this.#writer.u8(FrameType.Accesses).block(this.#accesses.view())
     const at = this.#begin(FrameType.Progress)
     encodeProgress(this.#writer, progress)
     this.#end(at)
@@ -221,6 +251,7 @@ export class FrameWriter {
   reset(): void {
     this.#writer.recycle()
     this.#changes.reset()
+    this.#accesses.reset()
     this.#writer.claim(MESSAGE_HEADER_BYTES)
   }
 
@@ -228,7 +259,10 @@ export class FrameWriter {
     const at = this.#begin(type)
     encodeTerm(this.#writer, term)
     this.#writer.u16(checks.length)
-    for (const { slot, high, low } of checks) this.#writer.u16(slot).u32(high).u32(low)
+    for (const { slot, digest } of checks) {
+      this.#writer.u16(slot).u8(digest === null ? 0 : 1)
+      if (digest !== null) this.#writer.u32(digest.high).u32(digest.low)
+    }
     this.#end(at)
   }
 
@@ -274,48 +308,47 @@ export interface StreamAck {
   readonly sentMs: number
   /** `null` if nothing has changed since the last one. */
   readonly status: ReplicaStatus | null
-  /** Slots for which the replica had no memory, among the acknowledged writes. */
+  /** Slots with acknowledged writes that the replica has not stored. */
   readonly refused?: SlotSet | null | undefined
-  /**
-   * Slots with entries that the replica has requested as a whole. Their writes are not confirmed
-   * until these have arrived.
-   */
-  readonly awaited?: SlotSet | null | undefined
+  /** Slots whose copy the replica has given up, or whose snapshot it has declined. */
+  readonly declined?: SlotSet | null | undefined
   /** The replica wants to learn of all changes of keys. */
   readonly observes?: boolean
   /** The replica wants to know at once how current its copies are. */
   readonly wantsHeartbeat?: boolean
-  /** `Store.roomBytes` of the replica after the acknowledged writes. Default: `Infinity`. */
-  readonly roomBytes?: number
-  /** `Store.isOverLimit` of the replica. */
-  readonly isOverLimit?: boolean
+  /** After the acknowledged writes. */
+  readonly memory: MemoryReport
+  /** The replica asks the primary to evict this much from its slots. */
+  readonly evictBytes?: number
+  /** Keys that were read at the replica, each after its length in two bytes. */
+  readonly reads?: Buffer
 }
 
 const WITH_ELSEWHERE = 1
 const WITH_REFUSED = 2
 const OBSERVES = 4
-const WITH_AWAITED = 8
+const WITH_DECLINED = 8
 const WANTS_HEARTBEAT = 16
-const WITH_ROOM = 32
-const OVER_LIMIT = 64
+const OVER_LIMIT = 32
 
 export function encodeAck(ack: StreamAck): Buffer {
-  const { epoch, sequence, sentMs, status, refused, awaited, observes, wantsHeartbeat, isOverLimit } = ack
-  const { roomBytes = Number.POSITIVE_INFINITY } = ack
-  const writer = new ByteWriter(32)
+  const { epoch, sequence, sentMs, status, refused, declined, observes, wantsHeartbeat, memory } = ack
+  const { evictBytes = 0, reads = NO_BYTES } = ack
+  const writer = new ByteWriter(64 + reads.length)
     .u32(epoch)
     .u48(sequence)
     .u8(status === null ? 0 : 1)
   status?.complete.encode(writer)
   const elsewhere = status === null || status.otherPrimary.size === 0 ? null : status.otherPrimary
-  const parts = (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (awaited ? WITH_AWAITED : 0)
-  const memory = (Number.isFinite(roomBytes) ? WITH_ROOM : 0) | (isOverLimit ? OVER_LIMIT : 0)
-  writer.u48(sentMs).u8(parts | memory | (observes ? OBSERVES : 0) | (wantsHeartbeat ? WANTS_HEARTBEAT : 0))
+  const parts =
+    (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (declined ? WITH_DECLINED : 0)
+  const wishes = (observes ? OBSERVES : 0) | (wantsHeartbeat ? WANTS_HEARTBEAT : 0)
+  writer.u48(sentMs).u8(parts | wishes | (memory.isOverLimit ? OVER_LIMIT : 0))
   elsewhere?.encode(writer)
   refused?.encode(writer)
-  awaited?.encode(writer)
-  if (Number.isFinite(roomBytes)) writer.u48(roomBytes)
-  return writer.toBuffer()
+  declined?.encode(writer)
+  writer.f64(memory.freeBytes).f64(memory.roomBytes).f64(memory.snapshotBytes)
+  return writer.u32(evictBytes).block(reads).toBuffer()
 }
 
 export function decodeAck(reader: ByteReader): Required<StreamAck> {
@@ -325,21 +358,22 @@ export function decodeAck(reader: ByteReader): Required<StreamAck> {
   const sentMs = reader.u48()
   const parts = reader.u8()
   const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? null : SlotSet.decode(reader)
-  const refused = (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader)
-  const awaited = (parts & WITH_AWAITED) === 0 ? null : SlotSet.decode(reader)
-  const roomBytes = (parts & WITH_ROOM) === 0 ? Number.POSITIVE_INFINITY : reader.u48()
-  const status = complete === null ? null : { complete, otherPrimary: otherPrimary ?? new SlotSet() }
-  const observes = (parts & OBSERVES) !== 0
   return {
     epoch,
     sequence,
     sentMs,
-    status,
-    refused,
-    awaited,
-    observes,
+    status: complete === null ? null : { complete, otherPrimary: otherPrimary ?? new SlotSet() },
+    refused: (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader),
+    declined: (parts & WITH_DECLINED) === 0 ? null : SlotSet.decode(reader),
+    observes: (parts & OBSERVES) !== 0,
     wantsHeartbeat: (parts & WANTS_HEARTBEAT) !== 0,
-    roomBytes,
-    isOverLimit: (parts & OVER_LIMIT) !== 0,
+    memory: {
+      freeBytes: reader.f64(),
+      roomBytes: reader.f64(),
+      snapshotBytes: reader.f64(),
+      isOverLimit: (parts & OVER_LIMIT) !== 0,
+    },
+    evictBytes: reader.u32(),
+    reads: reader.block(),
   }
 }

@@ -16,7 +16,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { ByteReader, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Delta } from '../../model/delta.ts'
 import { decodeDelta } from '../../model/delta-codec.ts'
@@ -24,13 +24,12 @@ import { Entry } from '../../model/entry.ts'
 import { decodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import { decodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../../model/request-batch.ts'
-import { SLOT_COUNT } from '../../model/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp } from '../../model/stamp-codec.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, type PeerLink, sameProcess } from '../core/peers.ts'
-import type { SlotStore } from '../core/slot-store.ts'
 import { decodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
 import { ACK_DELAY_MS, FLUSH_BYTES, REFRESH_MS } from '../options.ts'
 import {
@@ -43,6 +42,7 @@ import {
   type Progress,
   type ReplicaStatus,
 } from './frames.ts'
+import type { MemoryReport } from './replica-memory.ts'
 
 export interface ReceiverEvents {
   /** Entries with these keys follow, in this order. */
@@ -53,7 +53,13 @@ export interface ReceiverEvents {
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   /** Calls `apply`, which applies the frames of an atomic unit. */
   unit(apply: () => void): void
-  dropped(entry: Entry, mayBeMissed: boolean): void
+  dropped(receiver: ReplicationReceiver, entry: Entry, mayBeMissed: boolean): void
+  /** A part of the snapshot of a slot begins. Returns false if its entries are not wanted. */
+  snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean
+  /** Returns false if the further entries are not wanted. */
+  snapshotEntry(entry: Entry, slot: number, accessMark: number): boolean
+  /** The key `buffer[start, end)` was read at another copy. */
+  accessed(buffer: Buffer, start: number, end: number, accessMark: number): void
   follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
@@ -68,12 +74,10 @@ export interface ReceiverEvents {
   gap(receiver: ReplicationReceiver): void
   /** The caller keeps the sets. */
   statusFor(receiver: ReplicationReceiver): ReplicaStatus
-  /** Slots with entries that this member has requested as a whole and not received yet. */
-  readonly awaited: SlotSet | null
   /** Whether this member wants to learn of all changes of keys. */
   readonly observes: boolean
   /** Each acknowledgement reports the free memory of the store. */
-  readonly memory: Pick<SlotStore, 'roomBytes' | 'isOverLimit'>
+  readonly memory: MemoryReport
   /** The key `buffer[start, end)` of the primary has changed. See `ChangeStream.received`. */
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void
 }
@@ -102,6 +106,10 @@ export class ReplicationReceiver {
    */
   #refused: SlotSet | null = null
   #refusedOnLink: SlotSet | null = null
+  /** For the next acknowledgement. See `StreamAck`. */
+  #declined: SlotSet | null = null
+  #evictBytes = 0
+  readonly #reads = new ByteWriter(256)
   /** The copies have everything that the primary had written at this time, in ms of the clock. */
   upToDateAtMs = Number.NEGATIVE_INFINITY
   /**
@@ -132,7 +140,9 @@ export class ReplicationReceiver {
     this.lastHeardMs = clock.now()
     this.#ackSoon = coalesced(clock, 'soon', () => this.#acknowledge())
     this.#checkStatusSoon = coalesced(clock, 'soon', () => this.#hasNewStatus() && this.#acknowledge(true))
-    this.#ackLater = coalesced(clock, ACK_DELAY_MS, () => this.#acked !== this.#applied && this.#acknowledge())
+    this.#ackLater = coalesced(clock, ACK_DELAY_MS, () => {
+      if (this.#acked !== this.#applied || this.#reads.length > 0) this.#acknowledge()
+    })
   }
 
   opened(link: PeerLink): void {
@@ -217,6 +227,27 @@ export class ReplicationReceiver {
     this.#refusedOnLink.add(slot)
   }
 
+  /** Reports that this member has given up the copy, or takes no snapshot of it now. */
+  decline(slot: number): void {
+    this.#declined ??= new SlotSet()
+    this.#declined.add(slot)
+    this.#ackSoon()
+  }
+
+  /** Asks the primary to evict about `bytes` from the slots that it streams. */
+  requestEviction(bytes: number): void {
+    this.#evictBytes = bytes
+    this.#ackSoon()
+  }
+
+  /** Reports that this member has served a read of the entry. Dropped without a connection. */
+  reportRead({ key, keyStart, keyEnd }: Entry): void {
+    if (this.#link === null) return
+    this.#reads.u16(keyEnd - keyStart).raw(key, keyStart, keyEnd)
+    if (this.#reads.length >= FLUSH_BYTES) this.#ackSoon()
+    else this.#ackLater()
+  }
+
   #reached(stamp: Stamp): void {
     this.position = stamp
     const { echo, hasChanges } = this.#progress
@@ -243,7 +274,7 @@ export class ReplicationReceiver {
     this.#statusDue = false
     this.#ackedMs = this.#clock.now()
     this.#acked = this.#applied
-    const { awaited, observes, memory } = this.#events
+    const { observes, memory } = this.#events
     this.#link.send(
       encodeAck({
         epoch: this.#epoch,
@@ -251,15 +282,18 @@ export class ReplicationReceiver {
         sentMs: Math.floor(this.#ackedMs),
         status,
         refused: this.#refused,
-        awaited,
+        declined: this.#declined,
         observes,
         wantsHeartbeat: this.#wantsHeartbeat,
-        roomBytes: memory.roomBytes,
-        isOverLimit: memory.isOverLimit,
+        memory,
+        evictBytes: this.#evictBytes,
+        reads: this.#reads.view(),
       }),
     )
     this.#wantsHeartbeat = false
-    this.#refused = null
+    this.#refused = this.#declined = null
+    this.#evictBytes = 0
+    this.#reads.reset()
   }
 
   #frames(reader: ByteReader, isUnit: boolean): void {
@@ -298,9 +332,20 @@ export class ReplicationReceiver {
         this.#entry.setVersion(body.u48(), body.u16(), body.text())
         const length = body.u16()
         const start = body.skip(length)
-        this.#events.dropped(this.#entry.setKey(body.buffer, start, start + length), body.u8() === 1)
+        this.#events.dropped(this, this.#entry.setKey(body.buffer, start, start + length), body.u8() === 1)
         break
       }
+      case FrameType.Snapshot:
+        this.#snapshot(body)
+        break
+      case FrameType.Accesses:
+        while (body.remaining > 0) {
+          const accessMark = body.u32()
+          const length = body.u16()
+          const start = body.skip(length)
+          this.#events.accessed(body.buffer, start, start + length, accessMark)
+        }
+        break
       case FrameType.Follow: {
         const term = decodeTerm(body)
         const fresh = body.u8() === 1
@@ -344,6 +389,19 @@ export class ReplicationReceiver {
         break
     }
   }
+
+  #snapshot(body: ByteReader): void {
+    const slot = body.u16() % SLOT_COUNT
+    const reader = new ByteReader(NO_BYTES)
+    for (let isWanted = this.#events.snapshot(this, slot, body.u8() === 1); isWanted && body.remaining > 0; ) {
+      const accessMark = body.u32()
+      const length = body.u32()
+      const start = body.skip(length)
+      const entry = decodeEntry(reader.over(body.buffer, start, start + length), this.#entry)
+      if (slotOf(entry.key, entry.keyStart, entry.keyEnd) !== slot) throw new MalformedError('an entry of another slot')
+      isWanted = this.#events.snapshotEntry(entry, slot, accessMark)
+    }
+  }
 }
 
 /** Reads the keys of the next complete entries, and the ends of their frames. */
@@ -370,6 +428,10 @@ function decodeChecks(body: ByteReader): DigestCheck[] {
   const count = body.u16()
   if (count > SLOT_COUNT) throw new MalformedError(`${count} checks`)
   const checks: DigestCheck[] = []
-  for (let i = 0; i < count; i++) checks.push({ slot: body.u16() % SLOT_COUNT, high: body.u32(), low: body.u32() })
+  for (let i = 0; i < count; i++)
+    checks.push({
+      slot: body.u16() % SLOT_COUNT,
+      digest: body.u8() === 1 ? { high: body.u32(), low: body.u32() } : null,
+    })
   return checks
 }

@@ -38,6 +38,7 @@ import {
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
 import { decodeAck, FrameWriter, heartbeat, type Progress, type ReplicaStatus } from './frames.ts'
+import { type Growth, ReplicaMemory } from './replica-memory.ts'
 import { SlotNumbers } from './slot-numbers.ts'
 
 /** The state of one slot at a replica. */
@@ -48,7 +49,7 @@ export const ReplicaState = {
   /** The digests of both copies are being compared. */
   Comparing: 2,
   SendingSnapshot: 3,
-  /** The snapshot was applied. The replica has not reported yet that it is in sync. */
+  /** The snapshot was sent. The replica has not reported yet that it is in sync. */
   SnapshotSent: 4,
   InSync: 5,
 } as const
@@ -93,6 +94,7 @@ interface Waiting {
   readonly message: Buffer
   /** When its first frame was written, in ms of the clock. */
   readonly sinceMs: number
+  readonly growth: Growth
 }
 
 export interface SenderEvents {
@@ -107,6 +109,12 @@ export interface SenderEvents {
   followsOtherPrimary(sender: ReplicationSender): void
   /** The member has begun or ceased to observe this one. */
   observerChanged(sender: ReplicationSender): void
+  /** The replica has given up a copy, or declined a snapshot. */
+  declined(sender: ReplicationSender): void
+  /** The replica is short of memory. */
+  evictionRequested(sender: ReplicationSender, bytes: number): void
+  /** The replica has served a read of the key `buffer[start, end)`. */
+  read(buffer: Buffer, start: number, end: number): void
 }
 
 export class ReplicationSender {
@@ -131,7 +139,7 @@ export class ReplicationSender {
   /** When the stream began, in ms of the clock. */
   readonly #beganMs: number
   readonly #frames = new FrameWriter()
-  readonly #memory = new MessagePool()
+  readonly #pool = new MessagePool()
   readonly #waiting: Waiting[] = []
   /** In ascending order of the sequence. */
   readonly #ackWaiters = new Set<AckWaiter>()
@@ -153,9 +161,7 @@ export class ReplicationSender {
   #echo = 0
   /** The member wants to learn of all changes of keys. */
   isObserver = false
-  /** The memory of the replica, as of its latest acknowledgement. */
-  #roomBytes = Number.POSITIVE_INFINITY
-  #isOverLimit = false
+  readonly memory = new ReplicaMemory()
   /** The member is stopping. `Replicas` sets this when it has added the replacements. */
   isLeaving = false
   /** The replica was silent for `SILENT_MS` and has not caught up since. See `noteSilence`. */
@@ -174,6 +180,8 @@ export class ReplicationSender {
   readonly #flushLater: () => void
   readonly #askForAck: () => void
   #closed = false
+  /** The slots that the replica follows. Must not be modified. */
+  readonly slots = new SlotSet()
   /** The slots that it follows but does not have in sync. Must not be modified. */
   readonly incompleteSlots = new SlotSet()
   /** Slots that it has in sync. Must not be modified. */
@@ -211,17 +219,18 @@ export class ReplicationSender {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
-  /**
-   * The bytes that writes may still add to the replica. The whole backlog counts as added.
-   * `Infinity` for a silent replica, because a substitute gets its writes.
-   */
+  /** See `MemoryReport`. `Infinity` for a silent replica, because a substitute gets its writes. */
+  get freeBytes(): number {
+    return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.freeBytes
+  }
+
   get roomBytes(): number {
-    return this.isSilent ? Number.POSITIVE_INFINITY : this.#roomBytes - this.backlogBytes
+    return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.roomBytes
   }
 
   /** Whether the member exceeds its memory limit, and gets writes from this one. */
   get isOverLimit(): boolean {
-    return this.#isOverLimit && !this.isSilent && this.inSyncSlots.size + this.incompleteSlots.size > 0
+    return this.memory.isOverLimit && !this.isSilent && this.slots.size > 0
   }
 
   /** How much longer than `BEAT_MS` an idle stream has nothing to acknowledge, in ms. */
@@ -303,10 +312,11 @@ export class ReplicationSender {
       const names = Object.keys(ReplicaState)
       assert.fail(`slot ${from} at ${this.peer.name}: ${names[state]} after ${names[before]}`)
     }
+    this.slots.setRange(from, to, state !== ReplicaState.NotReplicated)
     this.incompleteSlots.setRange(from, to, state !== ReplicaState.NotReplicated && state !== ReplicaState.InSync)
     this.inSyncSlots.setRange(from, to, state === ReplicaState.InSync)
     if (state === ReplicaState.InSync) this.#failedSnapshots.fill(0, from, to)
-    if (state <= ReplicaState.Streaming && this.#sentWhole.size > 0) this.#sentWhole.clear()
+    if (state !== ReplicaState.InSync && this.#sentWhole.size > 0) this.#sentWhole.clear()
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
       this.#followedMs.fill(this.#clock.now(), from, to)
     this.#states.fill(state, from, to)
@@ -336,7 +346,7 @@ export class ReplicationSender {
     forEachRun(slots, this.#stateRunEnd, (from, to) => this.#setRun(from, to, state))
   }
 
-  /** The replica has read a whole snapshot and is not in sync: it has too little memory. */
+  /** The replica has declined a snapshot, or is not in sync after it. */
   snapshotFailed(slot: number): void {
     const failed = this.#failedSnapshots.get(slot)
     this.setState(slot, ReplicaState.Streaming)
@@ -444,6 +454,21 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
+  /** Adds a removal to the next message. Like `write`, but without a closure. */
+  writeDrop(entry: Entry, mayBeMissed: boolean): void {
+    if (this.#closed) return
+    if (this.#unit.isOpen) this.#joinUnit()
+    this.#frames.drop(entry, mayBeMissed)
+    this.#flushSoon()
+  }
+
+  /** Reports a read of an entry, with its new access mark. */
+  writeAccess(entry: Entry, accessMark: number): void {
+    if (this.#closed) return
+    this.#frames.access(entry, accessMark)
+    this.#flushSoon()
+  }
+
   /** Reports a change to an observing member. `null`: any key may have changed. */
   writeChange(entry: Entry | null, event: number): void {
     if (this.#closed) return
@@ -485,9 +510,10 @@ export class ReplicationSender {
     const sequence = this.#nextSequence++
     // A stamp of its own separates what the replica has received from later writes.
     const stamp = this.#hybrid.next()
-    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#memory)
+    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#pool)
     this.#finishedMs = this.#clock.now()
-    this.#waiting.push({ sequence, message, sinceMs: this.#collectingSinceMs ?? this.#finishedMs })
+    const sinceMs = this.#collectingSinceMs ?? this.#finishedMs
+    this.#waiting.push({ sequence, message, sinceMs, growth: this.memory.growth })
     this.#collectingSinceMs = null
     this.#waitingBytes += message.length
     if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#dropBacklog()
@@ -520,14 +546,14 @@ export class ReplicationSender {
 
   opened(link: PeerLink): void {
     assert(!this.#closed, 'a closed stream got a link')
-    this.#memory.detach()
+    this.#pool.detach()
     this.#link = link
     this.#resumed = false
   }
 
   linkClosed(link: PeerLink): void {
     if (this.#link !== link) return
-    this.#memory.detach()
+    this.#pool.detach()
     this.#link = null
     this.#resumed = false
   }
@@ -537,8 +563,7 @@ export class ReplicationSender {
     const sequence = ack.epoch === this.#epoch ? ack.sequence : 0
     this.lastAckMs = this.#clock.now()
     this.#echo = Math.max(this.#echo, ack.sentMs)
-    this.#roomBytes = ack.roomBytes
-    this.#isOverLimit = ack.isOverLimit
+    this.memory.reported(ack.memory)
     if (!this.#resumed) {
       this.#resumed = true
       this.#sentSequence = Math.max(sequence, this.#ackedSequence)
@@ -547,9 +572,19 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
-    for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
-    this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
+    if (ack.refused) this.#onMissing(ack.refused)
+    if (ack.declined) {
+      this.#onMissing(ack.declined)
+      this.#events.declined(this)
+    }
+    this.#release(sequence, ack.refused ?? null)
     this.#pump()
+    if (ack.evictBytes > 0) this.#events.evictionRequested(this, ack.evictBytes)
+    for (const reads = new ByteReader(ack.reads); reads.remaining > 0; ) {
+      const length = reads.u16()
+      const start = reads.skip(length)
+      this.#events.read(reads.buffer, start, start + length)
+    }
     if (ack.observes !== this.isObserver) {
       this.isObserver = ack.observes === true
       this.#events.observerChanged(this)
@@ -566,20 +601,26 @@ export class ReplicationSender {
     this.#reject('gone')
   }
 
-  #release(sequence: number, refused: SlotSet | null, awaited: SlotSet | null): void {
+  /** The replica lacks entries of these slots that it was sent. */
+  #onMissing(slots: SlotSet): void {
+    for (const slot of slots) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
+    this.#sentWhole.clear()
+  }
+
+  #release(sequence: number, refused: SlotSet | null): void {
     this.#ackedSequence = Math.max(this.#ackedSequence, sequence)
     let released = 0
-    for (const { sequence: own, message } of this.#waiting) {
+    for (const { sequence: own, message, growth } of this.#waiting) {
       if (own > this.#ackedSequence) break
       released++
+      this.memory.acknowledged(growth)
       this.#waitingBytes -= message.length
       if (own <= this.#sentSequence) this.#inFlightBytes = Math.max(0, this.#inFlightBytes - message.length)
-      this.#memory.free(message)
+      this.#pool.free(message)
     }
     if (released > 0) this.#waiting.splice(0, released)
     for (const waiter of this.#ackWaiters) {
       if (waiter.sequence > this.#ackedSequence) break
-      if (awaited?.has(waiter.slot) === true && refused?.has(waiter.slot) !== true) continue
       this.#ackWaiters.delete(waiter)
       // The replica may have read the write without having memory for it.
       waiter.done(refused?.has(waiter.slot) === true ? 'void' : 'held')
@@ -601,10 +642,7 @@ export class ReplicationSender {
 
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
     // Most slots have not changed, so only the others are examined.
-    const followsOther = this.#reported(
-      otherPrimary.copy().retainAll(this.inSyncSlots.copy().addAll(this.incompleteSlots)),
-      sequence,
-    )
+    const followsOther = this.#reported(otherPrimary.copy().retainAll(this.slots), sequence)
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
     const lost = this.#reported(this.inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
     this.setStates(gained, ReplicaState.InSync)
@@ -650,12 +688,13 @@ export class ReplicationSender {
     this.#ackedSequence = 0
     this.#awaitedSequence = 0
     this.#collectingSinceMs = null
-    this.#memory.detach()
+    this.#pool.detach()
     this.#waiting.length = 0
     this.#waitingBytes = 0
     this.#inFlightBytes = 0
     this.#frames.reset()
-    this.setStates(this.inSyncSlots.copy().addAll(this.incompleteSlots), ReplicaState.NotReplicated)
+    this.memory.acknowledged(this.memory.growth)
+    this.setStates(this.slots.copy(), ReplicaState.NotReplicated)
     this.#events.reset(this)
     this.#reject('void')
   }

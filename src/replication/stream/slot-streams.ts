@@ -12,11 +12,13 @@ import type { Context } from '../core/context.ts'
 import type { ReplicationReceiver } from './receiver.ts'
 
 export class SlotStreams {
-  /** Slots with an entry that did not fit into memory, until their copies are compared again. */
-  readonly refused = new SlotSet()
-  /** In-sync copies with entries that their primary has removed. `CopyMerge` takes them. */
-  readonly withRemovedEntries = new SlotSet()
-  readonly #context: Pick<Context, 'store' | 'table'>
+  /** Copies that had no memory for an entry, or take no snapshot now, until the next one begins. */
+  readonly declined = new SlotSet()
+  /** Copies that are not in sync, and may have entries that their primary has removed. */
+  readonly stale = new SlotSet()
+  /** Those of them that still differed after a snapshot. */
+  readonly differing = new SlotSet()
+  readonly #context: Pick<Context, 'discards' | 'store' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
   /** By slot: the term under which the stream covers it. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
@@ -27,7 +29,7 @@ export class SlotStreams {
   /** By slot: when it became in sync through a transfer whose new owner has not streamed yet. */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
-  constructor(context: Pick<Context, 'store' | 'table'>) {
+  constructor(context: Pick<Context, 'discards' | 'store' | 'table'>) {
     this.#context = context
   }
 
@@ -36,9 +38,34 @@ export class SlotStreams {
     if (this.last(slot) !== stream) {
       const storedMs = store.slotEntries(slot) === 0 ? 0 : store.highestStamp.ms + 1
       this.#streamedFromMs[slot] = Math.max(stream.position.ms, storedMs)
+      if (storedMs > 0) this.stale.add(slot)
     }
     this.#streams[slot] = stream
     this.#terms[slot] = term
+  }
+
+  /** The copy has no entry that its primary lacks. */
+  markCurrent(slot: number): void {
+    this.stale.delete(slot)
+    this.differing.delete(slot)
+  }
+
+  /** Removes all entries of the copy. The stream goes on. */
+  discard(slot: number): void {
+    const { discards, store, table } = this.#context
+    table.markIncomplete(slot)
+    table.restored.delete(slot)
+    this.markCurrent(slot)
+    if (store.slotEntries(slot) === 0) return
+    // On disk, the copy must not claim the changes that it no longer has.
+    store.log?.slotDropped(slot)
+    discards.begin(slot, () => true)
+  }
+
+  /** Tells the primary that the copy lacks entries, and ignores the rest of its snapshot. */
+  decline(slot: number): void {
+    this.declined.add(slot)
+    this.last(slot)?.decline(slot)
   }
 
   /** No stream covers the slot, and this member has no copy of another member's slot. */
@@ -100,7 +127,7 @@ export class SlotStreams {
    * it is not in sync. Infinite if that is not known of any entry.
    */
   currentFromMs(slot: number, untilMs: number): number {
-    const isCurrent = (this.of(slot)?.position.ms ?? 0) > untilMs && !this.refused.has(slot)
+    const isCurrent = (this.of(slot)?.position.ms ?? 0) > untilMs && !this.declined.has(slot)
     return isCurrent && !this.#context.table.needsMerge(slot)
       ? (this.#streamedFromMs[slot] as number)
       : Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
 /**
- * Snapshot sender: sends whole slots to one member over a connection of its own, so that a snapshot
- * delays neither writes nor heartbeats.
+ * Snapshot sender: sends copies to the owner of their slots, or to a candidate, over a connection
+ * of its own. A replica gets its snapshots in the replication stream (`replicas/snapshots.ts`).
  *
  * Jobs run in order. A message has as many slots, or as much of one slot, as fit into
  * `SNAPSHOT_MESSAGE_BYTES`. At most `SNAPSHOT_WINDOW_BYTES` are in flight. Each turn creates one
@@ -28,23 +28,10 @@ import {
 
 const U32_BYTES = 4
 
-/** Why a copy is sent. */
-export const SnapshotKind = {
-  /** For the owner of the slot or a candidate, which may lack entries. */
-  Merge: 0,
-  /** For an owner that has had all entries of this copy, and has removed those that it lacks. */
-  Mirror: 1,
-  /** From a primary, for its replica. */
-  Fill: 2,
-} as const
-export type SnapshotKind = (typeof SnapshotKind)[keyof typeof SnapshotKind]
-
 export interface SnapshotJob {
   readonly slot: number
   /** Sends only entries with this stamp or a higher one. */
   readonly since: Stamp
-  /** `Merge` by default. */
-  readonly kind?: SnapshotKind
   /** `refused`: the receiver had no memory for some of the entries. */
   readonly done: (delivered: boolean, refused: boolean) => void
 }
@@ -181,10 +168,7 @@ export class SnapshotSender {
 
   /** Adds entries of one slot. Returns true if the slot is complete. */
   #addEntries(job: SnapshotJob): boolean {
-    const start = this.#writer
-      .u16(job.slot)
-      .u8(job.kind ?? SnapshotKind.Merge)
-      .u32(0).length
+    const start = this.#writer.u16(job.slot).u32(0).length
     let entries = 0
     const add = (entry: Entry): boolean => {
       if (compareStamps(entry, job.since) >= 0) {
@@ -216,7 +200,7 @@ export class SnapshotSender {
  */
 export function readSnapshotMessage(
   message: Buffer,
-  apply: (entry: Entry, slot: number, kind: SnapshotKind) => void,
+  apply: (entry: Entry, slot: number) => void,
   begin?: (slot: number) => boolean,
 ): number | null {
   const reader = new ByteReader(message)
@@ -227,13 +211,12 @@ export function readSnapshotMessage(
   const entry = new Entry()
   while (reader.remaining > 0) {
     const slot = reader.u16() % SLOT_COUNT
-    const kind = reader.u8() as SnapshotKind
     const entries = reader.u32()
     if (begin?.(slot) === false) return null
     for (let i = 0; i < entries; i++) {
       const length = reader.u32()
       const start = reader.skip(length)
-      apply(decodeEntry(new ByteReader(message, start, start + length), entry), slot, kind)
+      apply(decodeEntry(new ByteReader(message, start, start + length), entry), slot)
     }
   }
   return number

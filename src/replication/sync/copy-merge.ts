@@ -28,7 +28,6 @@ import { Role } from '../core/slot-table.ts'
 import { CALL_TIMEOUT_MS, DELETED_ENTRIES_PER_TURN, FULL_OWNER_MS, RESTORED_ENTRIES_PER_REVIEW } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
-import { SnapshotKind } from '../stream/snapshot.ts'
 import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
 
 export interface CopyMergeParts {
@@ -69,7 +68,7 @@ export class CopyMerge {
 
   /** Whether the next review has something to merge or to delete. */
   get needsReview(): boolean {
-    return this.isPending || this.#hasUnassigned || this.#parts.streams.withRemovedEntries.size > 0
+    return this.isPending || this.#hasUnassigned
   }
 
   /** O(slots). */
@@ -82,7 +81,7 @@ export class CopyMerge {
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
       const slots = owner.slots.copy().removeAll(table.activeSlots)
-      const merged = streams.withRemovedEntries.copy().retainAll(slots)
+      const merged = new SlotSet()
       const unassigned = new SlotSet()
       forEachRun(slots, endOf, (from, to) => {
         if (this.#isUnassigned(from)) unassigned.addRange(from, to)
@@ -98,7 +97,6 @@ export class CopyMerge {
       this.#hasUnassigned ||= unassigned.size > 0
     }
     this.#due = due
-    streams.withRemovedEntries.clear()
   }
 
   /** Sends the copies of these slots to their owner. What fails is repeated by `review`. */
@@ -132,8 +130,7 @@ export class CopyMerge {
           if (refused.size > 0) clock.after(FULL_OWNER_MS, () => this.#busy.removeAll(refused))
           if (arrived.size > 0) this.#confirm(arrived, owner)
         }
-        const kind = table.needsMerge(slot) ? SnapshotKind.Merge : SnapshotKind.Mirror
-        snapshots.send({ slot, since: ZERO_STAMP, kind, done })
+        snapshots.send({ slot, since: ZERO_STAMP, done })
       }
     })
   }
@@ -209,13 +206,14 @@ export class CopyMerge {
     return this.#parts.streams.of(slot) === null && !view().isAssigned(slot, self().name)
   }
 
-  /** Whether the owner will send a snapshot of the slot that this member has memory for. */
+  /** Whether the owner will send a snapshot of the slot that may make the copies equal. */
   #isAwaitingSnapshot(slot: number): boolean {
     const { self, table, view } = this.#context
     const { streams } = this.#parts
     return (
       !table.isInSync(slot) &&
-      !streams.refused.has(slot) &&
+      !streams.declined.has(slot) &&
+      !streams.differing.has(slot) &&
       view().isAssigned(slot, self().name) &&
       !view().isLeaving(self().name) &&
       streams.of(slot) !== null

@@ -29,7 +29,7 @@ import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
 export interface FailoverFetchParts {
   readonly replicas: Pick<Replicas, 'snapshotSender'>
   readonly watermarks: Pick<PurgeWatermarks, 'discardBelowWatermark' | 'hasMissedWatermark'>
-  readonly localReplicas: Pick<LocalReplicas, 'apply'>
+  readonly localReplicas: Pick<LocalReplicas, 'merge'>
 }
 
 /** What one member has to send. */
@@ -140,7 +140,7 @@ export class FailoverFetch {
           CALL_TIMEOUT_MS,
           (_failure, body) => {
             if (body !== null && body[0] === 1)
-              this.#parts.localReplicas.apply(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
+              this.#parts.localReplicas.merge(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
             if (--open === 0) done()
           },
         )

@@ -96,6 +96,11 @@ export function idleMsOf(mark: number, nowMs: number): number {
   return Math.max(0, age(mark, nowMs)) * ACCESS_MS
 }
 
+/** Whether the last access was before `ms`. */
+export function isAccessedBefore(mark: number, ms: number): boolean {
+  return age(mark, ms) > 0
+}
+
 function accessTime(nowMs: number): number {
   return ((nowMs / ACCESS_MS) << REUSE_BITS) >>> 0
 }

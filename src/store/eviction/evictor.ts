@@ -14,6 +14,7 @@
  * makes it grow, so it announces its growth, and `prepareExpected` runs in the background and in
  * the commands before that one.
  *
+ * Only entries of `ownSlots` are evicted. The other slots are copies, whose primaries decide.
  * Expired entries, and those that a rule has hidden, are removed first under every policy.
  *
  * Tombstones are evicted last, because a forgotten deletion may be undone. If they take more than 5
@@ -22,21 +23,24 @@
  * deleted.
  */
 
-import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
 import { creationMs } from '../../model/creation.ts'
 import { Entry } from '../../model/entry.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import { databaseOf, LEASES } from '../../model/stored-key.ts'
+import type { ExpiryWheel } from '../indexes/expiry-wheel.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BlockType } from '../memory/arena.ts'
 import { Compactor } from '../memory/compactor.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 import { EVICTION_SAMPLES, EXPECTED_MS, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
+import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
 
-/** After this many samples without an evictable entry, the evictor searches in order. */
+/** After this many samples without an evictable entry, the evictor asks the expiry wheels. */
 const MAX_BLANKS = 64
 /** Number of due entries to examine for an expired one. The sweeper handles the rest. */
 const MAX_PENDING_LOOKS = 16
@@ -50,8 +54,6 @@ const CATCH_UP_UNITS = 4096 / UNIT_BYTES
  * afterwards.
  */
 const CLEARED_TOGETHER = 16
-/** The average part of an entry in the hash table and the sorted indexes. */
-const INDEX_BYTES = 25
 const LARGE_UNITS = LARGE_BYTES / UNIT_BYTES
 
 export class Evictor {
@@ -70,6 +72,11 @@ export class Evictor {
    * is not evicted. If it is moved, this address follows it.
    */
   pinned = 0
+  /** See `Store.ownSlots`. */
+  ownSlots: SlotSet = SlotSet.all()
+  /** See `Store.yieldingBytes`. */
+  yieldingUnits = 0
+  readonly #samplers = new WeakMap<SlotSet, EntrySampler>()
   #reserveUnits = 0
   /** The part of the reserve that the current write must leave free. */
   #keptUnits = 0
@@ -120,12 +127,45 @@ export class Evictor {
     return this.#compactor.gapUnits + (this.#prepared === 0 ? 0 : this.#indexes.arena.sizeOf(this.#prepared))
   }
 
-  /** Sets the time and the entry that must stay (0: none) for the following calls. */
-  begin(nowMs: number, pinned: number): void {
+  /**
+   * Sets the time and the entry that must stay (0: none) for the following calls. `isCopy`: the
+   * entry of another primary may use half of the reserve.
+   */
+  begin(nowMs: number, pinned: number, isCopy: boolean = false): void {
     this.#nowMs = nowMs
     this.pinned = pinned
     this.#reserveUnits = Math.floor(this.#indexes.arena.limitUnits * RESERVE_SHARE)
-    this.#keptUnits = Math.min(this.#reserveUnits, this.#freeUnits + CATCH_UP_UNITS)
+    const catchUpUnits = this.isShared ? 0 : CATCH_UP_UNITS
+    this.#keptUnits = Math.min(this.#reserveUnits >>> (isCopy ? 1 : 0), this.freeUnits + catchUpUnits)
+  }
+
+  /**
+   * Whether some slots have other primaries. A write then evicts only for itself: catching up would
+   * take all the missing memory from `ownSlots`.
+   */
+  get isShared(): boolean {
+    return this.ownSlots.size < SLOT_COUNT
+  }
+
+  /** Whether other members can free `units` by evicting, or copies can yield them. */
+  othersMayFree(units: number): boolean {
+    return this.isShared && this.fits(units) && this.#mayFree(units)
+  }
+
+  /** Evicts an entry of the slots, or an expired one. Returns its memory in bytes, or 0. */
+  evictFrom(slots: SlotSet): number {
+    const victim = this.#choose(slots)
+    if (victim === 0 || (slots !== this.ownSlots && !this.#isIn(this.ownSlots, victim))) return 0
+    this.#indexes.records.readInto(victim, this.#dropped)
+    const bytes = this.#indexes.bytesFor(this.#dropped)
+    this.#evict(victim)
+    return bytes
+  }
+
+  /** The slot of the entry that would be evicted from these slots, or -1. */
+  victimSlot(slots: SlotSet): number {
+    const victim = this.#chooseUnexpired(slots)
+    return victim === 0 ? -1 : this.#indexes.slotOfEntry(victim)
   }
 
   /** The policy has changed, so earlier ranks and a prepared block are useless. */
@@ -143,7 +183,9 @@ export class Evictor {
     if (!arena.isOverLimit) return false
     this.begin(nowMs, 0)
     for (let left = steps; left > 0 && arena.isOverLimit; ) {
-      const work = this.#spareUnits >= this.#reserveUnits ? this.#compact(arena.segmentUnits) : this.#evictOne()
+      const isShort = this.#spareUnits < this.#reserveUnits
+      if (isShort && this.isShared) return false
+      const work = isShort ? this.#evictOne() : this.#compact(arena.segmentUnits)
       if (work === 0) return false
       left -= work
     }
@@ -268,7 +310,7 @@ export class Evictor {
   #clearsRuns(units: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
-    return this.#freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
+    return this.freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
   }
 
   /** One step of the compactor for a block. Returns its work, or 0 if there is nothing to do. */
@@ -305,7 +347,7 @@ export class Evictor {
     this.#advisor.reset()
   }
 
-  get #freeUnits(): number {
+  get freeUnits(): number {
     return this.#indexes.arena.spareUnits + this.heldUnits
   }
 
@@ -315,14 +357,14 @@ export class Evictor {
   }
 
   /**
-   * The memory that is free once everything evictable is removed. Negative above the limit, and
-   * `Infinity` if all entries may be evicted.
+   * The memory that is free once everything evictable is removed, by this member or another one.
+   * Negative above the limit.
    */
   get availableUnits(): number {
-    const { tombstones, volatile } = this.#indexes
+    const { arena, tombstones, volatile } = this.#indexes
     const { scope } = this.#eviction
-    if (scope === 'all') return Number.POSITIVE_INFINITY
-    return this.#freeUnits + tombstones.units + (scope === 'volatile' ? volatile.units : 0)
+    if (scope === 'all') return arena.limitUnits
+    return this.freeUnits + this.yieldingUnits + tombstones.units + (scope === 'volatile' ? volatile.units : 0)
   }
 
   /** Whether `units` and the reserve are free once everything evictable is removed. */
@@ -355,6 +397,7 @@ export class Evictor {
     const { arena } = this.#indexes
     const isOwn = units > arena.sharedUnits
     const cleared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
+    this.#indexes.endLoad()
     const start = this.#prepared === 0 ? this.#startOfRun(units) : this.#prepared
     if (start === 0) return this.#evictOne() > 0
     const wanted = isOwn ? arena.blockUnitsAt(start) : units
@@ -425,10 +468,10 @@ export class Evictor {
   /** There is no room for the entry, here or at its primary. */
   remember(entry: Entry, hash: number, mark: number, nowMs: number): void {
     if (!entry.isLive(nowMs)) return
-    const { arena, entries, records } = this.#indexes
+    const { arena, entries } = this.#indexes
     this.#eviction.onEvicted(hash, mark)
     if (!this.#advisor.onEvicted(hash, entries, nowMs)) return
-    const bytes = arena.chargeOf(records.unitsFor(entry)) * UNIT_BYTES + INDEX_BYTES
+    const bytes = this.#indexes.bytesFor(entry)
     const key = { bytes, createdMs: Math.abs(creationMs(entry)), expiresAtMs: entry.expiresAtMs }
     this.#advisor.add(hash, key, arena.limitUnits * UNIT_BYTES, nowMs)
   }
@@ -439,6 +482,7 @@ export class Evictor {
   }
 
   #clearAt(victim: number, units: number): number {
+    this.#indexes.endLoad()
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
     const block = this.#clearRun(victim, units)
@@ -466,13 +510,13 @@ export class Evictor {
     const { arena, records } = this.#indexes
     if (type === BlockType.Held) return this.#compactor.release(address)
     if (address === this.pinned || this.#clearingsLeft-- <= 0) return false
-    const entry = type === BlockType.Entry
-    if (entry && (address === this.#victim || records.isExpired(address, this.#nowMs))) {
+    const isOwn = type === BlockType.Entry && this.#isIn(this.ownSlots, address)
+    if (isOwn && (address === this.#victim || records.isExpired(address, this.#nowMs))) {
       if (address === this.#victim) this.#victim = 0
       this.#evict(address)
       return true
     }
-    const mayGo = entry && this.#mayEvict(address)
+    const mayGo = isOwn && this.#mayEvict(address)
     if (mayGo && this.#takesCold && this.#eviction.isCold(this.#rankOf(address), this.#averageRank ?? 0)) {
       this.#evict(address)
       return true
@@ -497,16 +541,24 @@ export class Evictor {
     return this.#eviction.evictionRank(records.lastAccessOf(address), records.expiryOf(address), this.#nowMs)
   }
 
+  #isIn(slots: SlotSet, address: number): boolean {
+    return slots.size === SLOT_COUNT || slots.has(this.#indexes.slotOfEntry(address))
+  }
+
   /** The next victim, or 0. */
-  #choose(): number {
+  #choose(slots: SlotSet = this.ownSlots): number {
+    return this.#chooseExpired() || this.#chooseUnexpired(slots)
+  }
+
+  #chooseUnexpired(slots: SlotSet): number {
     const { tombstones, arena } = this.#indexes
-    const expired = this.#chooseExpired()
-    if (expired !== 0) return expired
     const tombstonesFirst = tombstones.units > arena.limitUnits * TOMBSTONE_SHARE
-    const oldest = tombstonesFirst ? tombstones.earliest(this.pinned) : 0
-    if (oldest !== 0) return oldest
-    const live = this.#eviction.scope === 'none' ? 0 : this.#chooseLive()
-    return live === 0 ? tombstones.earliest(this.pinned) : live
+    const oldest = tombstonesFirst ? this.#earliest(tombstones, slots) : 0
+    return oldest || this.#chooseLive(slots) || this.#earliest(tombstones, slots)
+  }
+
+  #earliest(wheel: ExpiryWheel, slots: SlotSet): number {
+    return wheel.earliest((address) => address !== this.pinned && this.#isIn(slots, address))
   }
 
   #chooseExpired(): number {
@@ -515,30 +567,35 @@ export class Evictor {
       const address = volatile.pending(this.#nowMs)
       if (address === 0) break
       if (!volatile.isDue(address, this.#nowMs)) volatile.reschedule(address)
-      else if (address === this.pinned) volatile.setAside(address)
-      else return address
+      else if (this.#mayRemove(address)) return address
+      else volatile.setAside(address)
     }
     for (let looks = 0; looks < 2; looks++) {
       const address = volatile.aside()
-      if (address !== 0 && address !== this.pinned && volatile.isDue(address, this.#nowMs)) return address
+      if (address !== 0 && volatile.isDue(address, this.#nowMs) && this.#mayRemove(address)) return address
     }
     return 0
   }
 
+  #mayRemove(address: number): boolean {
+    return address !== this.pinned && this.#isIn(this.ownSlots, address)
+  }
+
   /**
-   * The most evictable of a few random entries. If few entries expire, approximately the one that
-   * expires first.
+   * The most evictable of a few random entries, or 0. If few entries expire, approximately the one
+   * that expires first.
    */
-  #chooseLive(): number {
-    const { entries, tombstones, volatile, records, forward } = this.#indexes
-    const all = this.#eviction.scope === 'all'
-    if (all ? entries === tombstones.size : volatile.size === 0) return 0
+  #chooseLive(slots: SlotSet): number {
+    const { volatile, records } = this.#indexes
+    const { scope } = this.#eviction
+    if (scope === 'none' || (scope === 'volatile' && volatile.size === 0)) return 0
+    const sampler = this.#samplerOf(slots)
     const sampled = this.#sampled
     let best = 0
     for (let blanks = 0; best === 0 && blanks < MAX_BLANKS; blanks += EVICTION_SAMPLES) {
       // Samples all entries first, then reads them, then compares them, so that the processor can
       // overlap the memory accesses.
-      forward.sample(this.#random, sampled)
+      if (!sampler.sample(sampled)) return 0
       for (let i = 0; i < EVICTION_SAMPLES; i++) this.#marks[i] = records.lastAccessOf(sampled[i] as number)
       let most = Number.NEGATIVE_INFINITY
       for (let i = 0; i < EVICTION_SAMPLES; i++) {
@@ -551,16 +608,18 @@ export class Evictor {
       }
       if (best === 0) continue
       this.#learn(most)
-      this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, entries)
+      this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, sampler.entries)
     }
-    if (best !== 0) return best
-    if (!all) return volatile.earliest(this.pinned)
-    forward.visitMatching(NO_BYTES, (address) => {
-      if (address === this.pinned || records.isTombstone(address)) return true
-      best = address
-      return false
-    })
-    return best
+    return best !== 0 || scope === 'all' ? best : this.#earliest(volatile, slots)
+  }
+
+  #samplerOf(slots: SlotSet): EntrySampler {
+    let sampler = this.#samplers.get(slots)
+    if (sampler === undefined) {
+      sampler = new EntrySampler(this.#indexes.tables, slots, this.#random)
+      this.#samplers.set(slots, sampler)
+    }
+    return sampler
   }
 
   #learn(rank: number): void {

@@ -22,6 +22,7 @@ const SHARES = Float64Array.from({ length: LEVELS + 1 }, (_, level) => BUCKETS *
 /** Rings after those of the buckets. */
 const PENDING = LEVELS * BUCKETS
 const ASIDE = PENDING + 1
+const LOOKS_PER_RING = 16
 
 export class ExpiryWheel {
   readonly #records: RecordLayout
@@ -59,20 +60,14 @@ export class ExpiryWheel {
   }
 
   /**
-   * Approximately the first entry to become due, without `except`, or 0. Exact to the width of a
-   * bucket.
+   * Approximately the first entry to become due that `accepts`, or 0. Exact to the width of a
+   * bucket. Examines a few entries of each ring. The next call continues after the rejected ones.
    */
-  earliest(except: number): number {
+  earliest(accepts: (address: number) => boolean): number {
     if (this.size === 0) return 0
-    for (const ring of [ASIDE, PENDING]) {
-      const address = this.#oldestOf(ring, except)
-      if (address !== 0) return address
-    }
-    for (let ring = 0; ring < PENDING; ring++) {
-      const address = this.#oldestOf(ring, except)
-      if (address !== 0) return address
-    }
-    return 0
+    let address = this.#oldestOf(ASIDE, accepts) || this.#oldestOf(PENDING, accepts)
+    for (let ring = 0; address === 0 && ring < PENDING; ring++) address = this.#oldestOf(ring, accepts)
+    return address
   }
 
   isDue(address: number, nowMs: number): boolean {
@@ -181,13 +176,15 @@ export class ExpiryWheel {
     return this.#heads[ring] === address ? ring : -1
   }
 
-  #oldestOf(ring: number, except: number): number {
+  #oldestOf(ring: number, accepts: (address: number) => boolean): number {
     const head = this.#heads[ring] as number
-    if (head === 0) return 0
-    const oldest = this.#records.previousOf(head)
-    if (oldest !== except) return oldest
-    const next = this.#records.previousOf(oldest)
-    return next === except ? 0 : next
+    for (let looks = 0; head !== 0 && looks < LOOKS_PER_RING; looks++) {
+      const oldest = this.#records.previousOf(this.#heads[ring] as number)
+      if (accepts(oldest)) return oldest
+      this.#heads[ring] = oldest
+      if (oldest === head) break
+    }
+    return 0
   }
 
   #link(address: number, ring: number): void {

@@ -31,6 +31,8 @@ import { TagIndex } from './tag-index.ts'
 
 /** Size of the tables by slot, which does not depend on the entries. */
 export const FIXED_BYTES: number = 512 * 1024
+/** The average part of an entry in the hash table and the sorted indexes. */
+export const INDEX_BYTES = 25
 
 export class Indexes {
   readonly arena: Arena
@@ -54,6 +56,8 @@ export class Indexes {
   /** Numbers of entries without tombstones, and of those with an expiry. Expired entries count. */
   readonly live: SlotCounts = new SlotCounts()
   readonly expiring: SlotCounts = new SlotCounts()
+  /** By slot: the length of its records, in units of the arena. */
+  readonly slotUnits: Uint32Array = new Uint32Array(SLOT_COUNT)
   readonly #shown = new Entry()
   readonly #replaced = { ms: 0, counter: 0, writer: '' }
   /** Leaves for the next split, one for each sorted index. 0: none. */
@@ -131,6 +135,11 @@ export class Indexes {
     // The first few entries are not charged for the empty rest of their leaves.
     const inOrders = (this.forward.bytes + this.backward.bytes) / Math.max(this.entries, LEAF_REFERENCES)
     return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + inOrders)
+  }
+
+  /** The memory that an entry takes in a store, with an average part of the indexes. O(1). */
+  bytesFor(entry: Entry): number {
+    return this.arena.chargeOf(this.records.unitsFor(entry)) * UNIT_BYTES + INDEX_BYTES
   }
 
   hashOf(key: Bytes, start: number, end: number): number {
@@ -304,6 +313,7 @@ export class Indexes {
     this.digests.clear()
     this.tags.clear()
     this.writers.clear()
+    this.slotUnits.fill(0)
     this.live.clear()
     this.expiring.clear()
     this.arena.reset()
@@ -323,10 +333,15 @@ export class Indexes {
     const entry = this.#shown
     const wheel = this.#wheelOf(address)
     this.entries += by
-    if (wheel !== null) wheel.units += by * this.arena.sizeOf(address)
+    this.#countUnits(slot, wheel, by * this.arena.sizeOf(address))
     this.records.readInto(address, entry)
     if (!entry.tombstone) this.#countLive(slot, entry, by)
     return entry
+  }
+
+  #countUnits(slot: number, wheel: ExpiryWheel | null, units: number): void {
+    this.slotUnits[slot] = (this.slotUnits[slot] as number) + units
+    if (wheel !== null) wheel.units += units
   }
 
   /** Flushed entries do not count, even before they are removed. */
@@ -342,8 +357,8 @@ export class Indexes {
     this.redirect(from, to)
     if (records.hasTags(from)) this.tags.remove(from, to)
     const wheel = this.#wheelOf(from)
-    if (wheel === null) return
-    wheel.move(from, to)
-    wheel.units += this.arena.sizeOf(to) - this.arena.sizeOf(from)
+    wheel?.move(from, to)
+    const moreUnits = this.arena.sizeOf(to) - this.arena.sizeOf(from)
+    if (moreUnits !== 0) this.#countUnits(this.slotOfEntry(to), wheel, moreUnits)
   }
 }

@@ -85,6 +85,20 @@ export class SlotTables {
     return 0
   }
 
+  /**
+   * The address of an entry for a random `position` in [0, 1), or 0 if its bucket is empty. All
+   * entries of the slot are about equally likely.
+   */
+  entryAt(slot: number, position: number): number {
+    const bucket = this.#bucketOf(slot, position * 2 ** 32)
+    if (bucket === 0) return 0
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
+    const count = words[first + COUNT] as number
+    const inBucket = (position * (1 << ((words[first + OWNER] as number) & DEPTH_BITS))) % 1
+    return count === 0 ? 0 : (words[first + PAIRS + 2 * Math.floor(inBucket * count) + 1] as number)
+  }
+
   /** Memory of one entry in the bucket for this hash. There must be one. */
   bytesOfPair(slot: number, hash: number): number {
     const bucket = this.#bucketOf(slot, hash)

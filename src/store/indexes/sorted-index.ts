@@ -30,8 +30,6 @@ const SMALL_LEAF = 80
 const JOINED_LEAVES = 192
 /** The size of a leaf when an index is built, which leaves room to grow. */
 const BUILT_LEAF = 224
-/** The most entries that `sample` returns. */
-const MAX_SAMPLED = 8
 
 /** The most leaves of a built index: two neighbours together are larger than one leaf. */
 export function leavesFor(entries: number): number {
@@ -44,9 +42,6 @@ export class SortedIndex {
   readonly #comparator: KeyComparator
   readonly #directory: InnerNodes
   readonly #leaves: Leaves
-  readonly #sampledLeaves = new Uint32Array(MAX_SAMPLED)
-  readonly #sampledPlaces = new Uint8Array(MAX_SAMPLED)
-  readonly #picked = new Uint32Array(1)
   #entries = 0
 
   constructor(arena: Arena, records: RecordLayout, reversed: boolean) {
@@ -240,28 +235,13 @@ export class SortedIndex {
 
   /** A random entry. All are equally likely. There must be one. */
   sampleOne(random: Random): number {
-    this.sample(random, this.#picked)
-    return this.#picked[0] as number
-  }
-
-  /**
-   * Fills `into` with up to eight random entries. All are equally likely, and one may occur twice.
-   * There must be one.
-   */
-  sample(random: Random, into: Uint32Array): void {
     const { leaves, counts } = this.#directory
-    const size = into.length
-    for (let i = 0; i < size; ) {
+    for (;;) {
       const at = this.#directory.sample(random)
       const count = counts[at] as number
       const place = randomBelow(random, leaves === 1 ? count : LEAF_REFERENCES)
-      if (place >= count) continue
-      this.#sampledLeaves[i] = at
-      this.#sampledPlaces[i++] = place
+      if (place < count) return this.#leaves.reference(at, place)
     }
-    // In a separate loop, so that the reads overlap.
-    for (let i = 0; i < size; i++)
-      into[i] = this.#leaves.reference(this.#sampledLeaves[i] as number, this.#sampledPlaces[i] as number)
   }
 
   clear(): void {

@@ -1,0 +1,121 @@
+/**
+ * Evictions: how a primary makes room in the copies of its slots.
+ *
+ * Only the primary removes entries, and each removal travels in the stream, so all copies stay
+ * equal. There are two occasions, like background and direct reclaim in Linux:
+ *
+ * - A member that is nearly full requests an eviction (`memory-pressure.ts`).
+ * - A write would not fit into a replica, because writes come faster than requests. The primary
+ *   first evicts as much as the write adds, from the slots of that replica.
+ *
+ * A write is refused only if it would not fit into a copy even with everything evictable evicted.
+ */
+import { coalesced } from '../../lib/clock.ts'
+import { Entry } from '../../model/entry.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
+import type { Context } from '../core/context.ts'
+import { DELETED_ENTRIES_PER_TURN, MAX_REQUESTED_SHARE } from '../options.ts'
+import type { ReplicationSender } from '../stream/sender.ts'
+
+/** More than the difference between `Entry.bytes` and the memory of a small entry. */
+const MAX_OVERHEAD_BYTES = 256
+
+interface Request {
+  bytes: number
+  readonly done: () => void
+}
+
+export class Evictions {
+  readonly #context: Pick<Context, 'hybrid' | 'store'>
+  /** By the slots to evict from. */
+  readonly #requests = new Map<SlotSet, Request>()
+  /** Replicas that have not acknowledged the evictions for their last request. */
+  readonly #serving = new Set<ReplicationSender>()
+  readonly #replaced = new Entry()
+  readonly #continueSoon: () => void
+
+  constructor(context: Pick<Context, 'clock' | 'hybrid' | 'store'>) {
+    this.#context = context
+    this.#continueSoon = coalesced(context.clock, 'soon', () => this.#continue())
+  }
+
+  /**
+   * Makes room in the replicas for a write. Returns false, without evicting, if some copy cannot
+   * hold it.
+   */
+  admit(entry: Entry, slot: number, replicas: readonly ReplicationSender[]): boolean {
+    const { hybrid, store } = this.#context
+    const roomBytes = this.roomBytes(replicas)
+    let leastBytes = roomBytes
+    for (let i = 0; i < replicas.length; i++)
+      leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
+    if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
+    const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
+    // A new expiry may use the reserve of the store.
+    if (replaced !== null && entry.bytes <= replaced.bytes) return true
+    const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
+    if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
+    for (const replica of replicas) {
+      for (let left = bytes; left > 0 && replica.freeBytes < bytes; ) {
+        const evictedBytes = store.evict(replica.slots, hybrid.physicalMs(), entry)
+        // The other primaries of the replica will make the room.
+        if (evictedBytes === 0) break
+        left -= evictedBytes
+      }
+    }
+    return true
+  }
+
+  /**
+   * Does the work of `admit` in advance, for a large write of `bytes`. Evicts at most `steps`
+   * entries, and returns false if there is more to do.
+   */
+  prepare(bytes: number, replicas: readonly ReplicationSender[], steps: number): boolean {
+    const { hybrid, store } = this.#context
+    if (bytes > this.roomBytes(replicas)) return true
+    let left = steps
+    for (const replica of replicas)
+      while (replica.freeBytes < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
+        if (--left === 0) return false
+    return true
+  }
+
+  /** The least `Store.roomBytes` of this member and the replicas. Infinite without replicas. */
+  roomBytes(replicas: readonly ReplicationSender[]): number {
+    if (replicas.length === 0) return Number.POSITIVE_INFINITY
+    let least = this.#context.store.roomBytes
+    for (let i = 0; i < replicas.length; i++) least = Math.min(least, (replicas[i] as ReplicationSender).roomBytes)
+    return least
+  }
+
+  /** A replica asks for an eviction. Ignored if it has not seen the effect of its last request. */
+  requestedBy(replica: ReplicationSender, bytes: number): void {
+    if (this.#serving.has(replica)) return
+    this.#serving.add(replica)
+    this.request(replica.slots, bytes, () => replica.onAllAcknowledged(() => this.#serving.delete(replica)))
+  }
+
+  /** Evicts about `bytes` from the slots, in the next turns. Replaces an earlier request. */
+  request(slots: SlotSet, bytes: number, done: () => void = () => {}): void {
+    let heldBytes = 0
+    for (const slot of slots) heldBytes += this.#context.store.slotBytes(slot)
+    this.#requests.set(slots, { bytes: Math.min(bytes, heldBytes * MAX_REQUESTED_SHARE), done })
+    this.#continueSoon()
+  }
+
+  close(): void {
+    this.#requests.clear()
+  }
+
+  #continue(): void {
+    const { hybrid, store } = this.#context
+    for (const [slots, request] of this.#requests) {
+      for (let left = DELETED_ENTRIES_PER_TURN / this.#requests.size; left > 0 && request.bytes > 0; left--)
+        request.bytes -= store.evict(slots, hybrid.physicalMs()) || request.bytes
+      if (request.bytes > 0) continue
+      this.#requests.delete(slots)
+      request.done()
+    }
+    if (this.#requests.size > 0) this.#continueSoon()
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * Memory pressure: keeps a member within its limit, although it may not evict from its replicas.
+ *
+ * A member keeps a headroom free for writes that are on their way. When writes have used a part of
+ * it, the member samples victims among all its entries, and asks their primaries to evict. So each
+ * primary gives up memory as far as it has the coldest entries. Snapshots may fill the headroom
+ * without an eviction: a restarted member must hold the same entries as before.
+ *
+ * If nothing can be evicted, the member gives up whole copies:
+ *
+ * - Copies that only stand in for an absent member yield to writes. They keep receiving new writes,
+ *   so `ack=replica` still works.
+ * - Any other copy is given up if it does not fit even with some memory above the limit.
+ */
+import { coalesced } from '../../lib/clock.ts'
+import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
+import { forEachRun, type RunEnd } from '../../model/slot-runs.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import type { Context } from '../core/context.ts'
+import { Role } from '../core/slot-table.ts'
+import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE } from '../options.ts'
+import type { ReplicationReceiver } from '../stream/receiver.ts'
+import type { MemoryReport } from '../stream/replica-memory.ts'
+import type { SlotStreams } from '../stream/slot-streams.ts'
+import type { Evictions } from './evictions.ts'
+
+export class MemoryPressure {
+  /** Copies that were given up or not begun, and entries of merges that were refused. */
+  refusedTotal = 0
+  readonly #context: Context
+  readonly #streams: SlotStreams
+  readonly #evictions: Pick<Evictions, 'request'>
+  /** The slots whose primaries, including this member, can free memory here. */
+  readonly #evictable = new SlotSet()
+  /** The copies that yield to writes. */
+  #yielding = new SlotSet()
+  /**
+   * The memory of copies that are about to be deleted or replaced. It counts as free, because no
+   * eviction would release it.
+   */
+  #obsoleteBytes = 0
+  /** A write has used the headroom, and it has not been restored since. */
+  #isRestoring = false
+  #loggedMs = Number.NEGATIVE_INFINITY
+  #closed = false
+  readonly #roundLater: () => void
+
+  constructor(context: Context, streams: SlotStreams, evictions: Pick<Evictions, 'request'>) {
+    this.#context = context
+    this.#streams = streams
+    this.#evictions = evictions
+    this.#roundLater = coalesced(context.clock, ROUND_MS, () => this.#round())
+  }
+
+  /** For the next acknowledgement. O(1). */
+  get report(): MemoryReport {
+    const { freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
+    const evictableBytes = roomBytes + headroomBytes - freeBytes
+    return {
+      freeBytes: this.#freeBytes,
+      roomBytes,
+      snapshotBytes: this.#freeBytes + Math.max(0, this.#excessBytes - evictableBytes),
+      isOverLimit,
+    }
+  }
+
+  /** The store has applied a write of a client, as its primary or as a replica. O(1). */
+  onWrite(): void {
+    const { store } = this.#context
+    if (this.#isRestoring || store.freeBytes >= store.headroomBytes) return
+    this.#isRestoring = true
+    this.#roundLater()
+  }
+
+  /** The store has applied a part of a snapshot. */
+  onSnapshot(): void {
+    if (this.#context.store.freeBytes <= 0) this.#roundLater()
+  }
+
+  /** Whether there is memory for more of a snapshot. If not, the snapshot ends. */
+  admitsSnapshot(slot: number): boolean {
+    const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
+    if (this.#isStandIn(slot)) {
+      // A second headroom, so that the copy does not yield to the next write.
+      if (roomBytes - yieldingBytes >= headroomBytes) return true
+      this.#noteRefusal()
+      return false
+    }
+    if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
+    this.giveUp(slot)
+    return false
+  }
+
+  /** The copy of a slot does not fit. Keeps its entries if only this member may have them. */
+  giveUp(slot: number): void {
+    const { table } = this.#context
+    this.#noteRefusal()
+    table.markIncomplete(slot)
+    if (table.role(slot) === Role.None && !table.needsMerge(slot)) this.#streams.discard(slot)
+    this.#streams.decline(slot)
+  }
+
+  /** O(slots) if more than half of the memory is used. */
+  tick(): void {
+    const { store } = this.#context
+    this.#measure()
+    if (store.freeBytes <= 0 || store.roomBytes < store.yieldingBytes) this.#roundLater()
+  }
+
+  close(): void {
+    this.#closed = true
+  }
+
+  get #freeBytes(): number {
+    return this.#context.store.freeBytes + this.#obsoleteBytes
+  }
+
+  get #excessBytes(): number {
+    return Math.floor(this.#context.store.capacityBytes * SNAPSHOT_EXCESS_SHARE)
+  }
+
+  #round(): void {
+    if (this.#closed) return
+    this.#measure()
+    const { store, table } = this.#context
+    const hasCopies = this.#evictable.size > table.primaries
+    const wantedBytes = this.#isRestoring && hasCopies ? store.headroomBytes : 0
+    const isShort = store.ownSlots.size < SLOT_COUNT && this.#freeBytes <= wantedBytes
+    if (this.#yield() || (isShort && this.#requestEvictions())) this.#roundLater()
+    else this.#isRestoring = false
+  }
+
+  /** Returns false if nothing can be evicted. */
+  #requestEvictions(): boolean {
+    const { hybrid, store, table } = this.#context
+    const bytesForEach = Math.ceil(((store.capacityBytes - store.freeBytes) * ROUND_SHARE) / ROUND_VICTIMS)
+    const requests = new Map<ReplicationReceiver | null, number>()
+    for (let i = 0; i < ROUND_VICTIMS; i++) {
+      const slot = store.victimSlot(this.#evictable, hybrid.physicalMs())
+      if (slot < 0) break
+      const stream = table.isPrimary(slot) ? null : this.#streams.of(slot)
+      requests.set(stream, (requests.get(stream) ?? 0) + bytesForEach)
+    }
+    for (const [stream, bytes] of requests) {
+      if (stream === null) this.#evictions.request(store.ownSlots, bytes)
+      else stream.requestEviction(bytes)
+    }
+    return requests.size > 0 || store.hasHiddenEntries
+  }
+
+  /** Gives up some copies that stand in, if writes need their memory. Returns whether it did. */
+  #yield(): boolean {
+    const { discards, store, table } = this.#context
+    let missingBytes = store.yieldingBytes - store.roomBytes
+    if (missingBytes <= 0 || store.yieldingBytes === 0) return false
+    if (discards.isAnyPending) return true
+    // Complete copies go first. The others consist of recent writes, which they have confirmed.
+    const complete = table.inSyncSet().retainAll(this.#yielding)
+    let entries = 0
+    for (const slot of [...complete, ...this.#yielding.removeAll(complete)]) {
+      if (missingBytes <= 0 || entries > LARGE_SLOT_ENTRIES) break
+      if (store.slotEntries(slot) === 0) continue
+      missingBytes -= store.slotBytes(slot)
+      entries += store.slotEntries(slot)
+      this.giveUp(slot)
+    }
+    this.#measure()
+    return true
+  }
+
+  /** Whether this member has the copy only because another one is absent or silent. */
+  #isStandIn(slot: number): boolean {
+    const { self, table, view } = this.#context
+    const primary = this.#streams.of(slot)?.peer.name
+    // The copy may be about to take over.
+    if (primary === undefined || !view().isAvailable(primary) || table.needsMerge(slot)) return false
+    return !view().isAssignedIfAllReturn(slot, self().name)
+  }
+
+  /** Sorts the slots by what can free their memory. */
+  #measure(): void {
+    const { store, table, view } = this.#context
+    const streams = this.#streams
+    const obsolete = new SlotSet()
+    this.#yielding = new SlotSet()
+    this.#evictable.clear()
+    const endOf: RunEnd = (from, to) => {
+      const end = streams.stale.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
+      return table.copyRunEnd(from, end)
+    }
+    const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
+    forEachRun(slots.removeAll(table.activeSlots), endOf, (from, to) => {
+      const isStandIn = this.#isStandIn(from)
+      if (isStandIn) this.#yielding.addRange(from, to)
+      if (streams.of(from) !== null && (isStandIn || !streams.stale.has(from))) this.#evictable.addRange(from, to)
+      else obsolete.addRange(from, to)
+    })
+    this.#evictable.addAll(store.ownSlots)
+    this.#obsoleteBytes = this.#bytesOf(obsolete.removeAll(table.inSyncSet()))
+    store.yieldingBytes = this.#bytesOf(this.#yielding)
+  }
+
+  #bytesOf(slots: SlotSet): number {
+    let bytes = 0
+    for (let slot = slots.next(0); slot < SLOT_COUNT; slot = slots.next(slot + 1))
+      bytes += this.#context.store.slotBytes(slot)
+    return bytes
+  }
+
+  #noteRefusal(): void {
+    const { clock, logger, store } = this.#context
+    this.refusedTotal++
+    if (clock.now() - this.#loggedMs < GIVE_UP_LOG_MS) return
+    this.#loggedMs = clock.now()
+    logger.warn(
+      { freeBytes: store.freeBytes },
+      'no memory for some replicas, and nothing may be evicted: their slots have a copy less',
+    )
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Snapshots for one replica: send the entries of whole slots in its replication stream.
+ *
+ * A slot is read in parts while writes go on. The parts and the writes share one stream, so an
+ * eviction never overtakes the entry that it removes. After the last part, the copy is equal.
+ *
+ * Each turn writes at most one part, and `SNAPSHOT_WINDOW_PARTS` are in flight, so writes wait
+ * behind them for a few milliseconds. A snapshot pauses while the replica has no free memory.
+ */
+import { coalesced } from '../../lib/clock.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { Context } from '../core/context.ts'
+import {
+  MAX_SNAPSHOT_ENTRIES,
+  MAX_SNAPSHOT_ENTRIES_READ,
+  ROUND_MS,
+  SNAPSHOT_MESSAGE_BYTES,
+  SNAPSHOT_WINDOW_PARTS,
+} from '../options.ts'
+import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
+import type { SnapshotTotals } from '../stream/snapshot.ts'
+
+interface Job {
+  readonly slot: number
+  /** When the slot got the state `SendingSnapshot`. A later snapshot has another time. */
+  readonly sinceMs: number
+  /** Where the scan of the slot continues. `null` before the first part. */
+  position: number | null
+}
+
+export class Snapshots {
+  readonly #context: Pick<Context, 'discards' | 'store'>
+  readonly #sender: ReplicationSender
+  readonly #totals: SnapshotTotals
+  /** In the order of sending. */
+  readonly #jobs = new Set<Job>()
+  #finished: Job[] = []
+  #partsInFlight = 0
+  readonly #continueSoon: () => void
+  readonly #continueLater: () => void
+
+  constructor(
+    context: Pick<Context, 'clock' | 'discards' | 'store'>,
+    sender: ReplicationSender,
+    totals: SnapshotTotals,
+  ) {
+    this.#context = context
+    this.#sender = sender
+    this.#totals = totals
+    this.#continueSoon = coalesced(context.clock, 'soon', () => this.#continue())
+    this.#continueLater = coalesced(context.clock, ROUND_MS, () => this.#continue())
+  }
+
+  /** The snapshot ends without notice if the slot leaves the state `SendingSnapshot`. */
+  begin(slot: number): void {
+    this.#sender.setState(slot, ReplicaState.SendingSnapshot)
+    this.#jobs.add({ slot, sinceMs: this.#sender.sinceMs.get(slot), position: null })
+    this.#continueSoon()
+  }
+
+  /** The slots whose last part was written since the previous call. */
+  takeFinished(): number[] {
+    const finished = this.#finished.filter((job) => this.#isCurrent(job))
+    this.#finished = []
+    return finished.map(({ slot }) => slot)
+  }
+
+  /** The replica has declined a snapshot. The others would meet the same lack of memory. */
+  failAll(): void {
+    for (const job of this.#jobs) if (this.#isCurrent(job)) this.#sender.snapshotFailed(job.slot)
+    this.#jobs.clear()
+  }
+
+  close(): void {
+    this.#jobs.clear()
+  }
+
+  #isCurrent({ slot, sinceMs }: Job): boolean {
+    return this.#sender.state(slot) === ReplicaState.SendingSnapshot && this.#sender.sinceMs.get(slot) === sinceMs
+  }
+
+  #continue(): void {
+    if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
+    if (!this.#writePart()) {
+      // The acknowledgement tells whether memory has become free.
+      this.#sender.sendHeartbeat()
+      this.#continueLater()
+      return
+    }
+    this.#partsInFlight++
+    this.#sender.onAllAcknowledged(() => {
+      this.#partsInFlight--
+      this.#continueSoon()
+    })
+    this.#continueSoon()
+  }
+
+  /** Returns false if the next job has to wait. */
+  #writePart(): boolean {
+    const { discards, store } = this.#context
+    const sender = this.#sender
+    // Without any memory left, the replica still has to see a frame to decline the snapshot.
+    if (sender.memory.snapshotBytes <= 0 && (sender.memory.roomBytes > 0 || this.#partsInFlight > 0)) return false
+    let [entries, bytes, reads] = [0, 0, 0]
+    const isFull = (): boolean =>
+      entries >= MAX_SNAPSHOT_ENTRIES ||
+      bytes >= SNAPSHOT_MESSAGE_BYTES ||
+      reads >= MAX_SNAPSHOT_ENTRIES_READ ||
+      (entries > 0 && sender.memory.snapshotBytes <= 0)
+    for (const job of this.#jobs) {
+      if (!this.#isCurrent(job)) {
+        this.#jobs.delete(job)
+        continue
+      }
+      if (isFull() || discards.isPending(job.slot)) break
+      sender.write((frames) => {
+        frames.beginSnapshot(job.slot, job.position === null)
+        const add = (entry: Entry, accessMark: number): boolean => {
+          frames.snapshotEntry(entry, accessMark)
+          sender.memory.add(store.bytesFor(entry))
+          entries++
+          bytes += entry.bytes
+          return !isFull()
+        }
+        job.position = store.scanSlot(job.slot, job.position, add, MAX_SNAPSHOT_ENTRIES_READ)
+        frames.endSnapshot()
+      })
+      // The store also reads hidden entries.
+      reads += 1 + (store.hasHiddenEntries ? store.slotEntries(job.slot) : 0)
+      if (job.position !== null) break
+      this.#jobs.delete(job)
+      this.#finished.push(job)
+    }
+    this.#totals.entries += entries
+    this.#totals.bytes += bytes
+    return reads > 0
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * Access epochs: select the reads that the other copies of an entry should learn of.
+ *
+ * Eviction needs the time of the last read only roughly, compared with the time in which the store
+ * is replaced. So only the first read of an entry in each epoch is reported. An epoch ends when new
+ * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`.
+ */
+import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
+import { isAccessedBefore } from './eviction-policy.ts'
+
+export class AccessEpochs {
+  #beganMs = 0
+  #insertedUnits = 0
+
+  /** Whether the entry with this access mark has not been used in this epoch. */
+  isFirstAccess(mark: number): boolean {
+    return isAccessedBefore(mark, this.#beganMs)
+  }
+
+  onInsert(units: number, limitUnits: number, nowMs: number): void {
+    this.#insertedUnits += units
+    if (this.#insertedUnits >= limitUnits * EPOCH_SHARE) this.#begin(nowMs)
+  }
+
+  tick(nowMs: number): void {
+    if (Math.abs(nowMs - this.#beganMs) >= MAX_EPOCH_MS) this.#begin(nowMs)
+  }
+
+  #begin(nowMs: number): void {
+    this.#beganMs = nowMs
+    this.#insertedUnits = 0
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Entry sampler: draws random entries from a set of slots. All these entries are equally likely,
+ * however unevenly they are spread over the slots.
+ *
+ * One pass over the slots prepares many draws by systematic sampling: it notes the slot of every
+ * n-th entry. Each draw then takes one of these slots at random, and a random entry in it.
+ */
+import { type Random, randomBelow } from '../../lib/random.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
+import type { SlotTables } from '../indexes/slot-tables.ts'
+
+/** Draws for each pass. Higher: fewer passes, and slots that were empty are left out for longer. */
+const MAX_DRAWS = 4096
+const MIN_DRAWS = 16
+
+export class EntrySampler {
+  /** The number of entries in the slots at the last pass. */
+  entries = 0
+  readonly #tables: SlotTables
+  readonly #slots: SlotSet
+  readonly #random: Random
+  readonly #prepared = new Uint16Array(MAX_DRAWS)
+  #left = 0
+
+  /** `slots` may change later. */
+  constructor(tables: SlotTables, slots: SlotSet, random: Random) {
+    this.#tables = tables
+    this.#slots = slots
+    this.#random = random
+  }
+
+  /** Fills `into` with addresses. One may occur twice. Returns false if the slots are empty. */
+  sample(into: Uint32Array): boolean {
+    for (let i = 0; i < into.length; ) {
+      if (this.#left === 0 && !this.#prepare()) return false
+      const draw = this.#random.next() * this.#left
+      const at = Math.floor(draw)
+      const slot = this.#prepared[at] as number
+      this.#prepared[at] = this.#prepared[--this.#left] as number
+      // The fraction of the draw is random too.
+      const address = this.#slots.has(slot) ? this.#tables.entryAt(slot, draw - at) : 0
+      if (address !== 0) into[i++] = address
+    }
+    return true
+  }
+
+  /** O(slots). */
+  #prepare(): boolean {
+    const [tables, slots] = [this.#tables, this.#slots]
+    let entries = 0
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (slots.has(slot)) entries += tables.count(slot)
+    this.entries = entries
+    if (entries === 0) return false
+    const draws = Math.min(MAX_DRAWS, Math.max(MIN_DRAWS, entries >>> 1))
+    // In units of 1 / `draws` entries, so that no rounding error adds up.
+    let untilNext = randomBelow(this.#random, entries)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (!slots.has(slot)) continue
+      for (untilNext -= tables.count(slot) * draws; untilNext < 0; untilNext += entries)
+        this.#prepared[this.#left++] = slot
+    }
+    return true
+  }
+}
