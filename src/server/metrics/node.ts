@@ -61,7 +61,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Memory limit of the store. Above it, entries are evicted.',
     ({ store }) => store.maxBytes,
   )
-  counter('evictions_total', 'Entries removed because the store was full.', ({ store }) => store.evictedTotal)
+  counter('evictions_total', 'Entries that this member has evicted as their primary. Its replicas do not count them.', ({ store }) => store.evictedTotal)
   counter('expired_total', 'Entries removed because their time to live was over.', ({ store }) => store.expiredTotal)
 
   metrics.gauge(
@@ -211,7 +211,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'replica_entries_rejected_total',
-    'Replica entries refused because the store is full and nothing may be evicted. Each attempt counts.',
+    'Copies of slots given up or declined, and entries of merges refused, for lack of memory. Each attempt counts.',
     ({ replication }) => replication.refusedTotal,
   )
   counter(
