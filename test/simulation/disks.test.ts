@@ -97,7 +97,7 @@ class Scene {
   }
 
   settle(): void {
-    this.run.runUntil(() => this.run.disagreement(true) === null, 90_000, 'the members to agree', 250)
+    this.run.runUntil(() => this.run.disagreement() === null, 90_000, 'the members to agree', 250)
     // Slots return to their preferred owners.
     this.run.clock.advance(10_000)
   }

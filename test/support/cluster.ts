@@ -284,9 +284,9 @@ export class Cluster {
 
   /**
    * Returns `null` if every slot has one primary, all members agree on it, and all replicas have
-   * the same data (unless members are full and `evicting`). Otherwise it returns the difference.
+   * the same data. Otherwise it returns the difference.
    */
-  disagreement(evicting: boolean = false): string | null {
+  disagreement(): string | null {
     const instances = [...this.instances.values()]
     // Calling a suspended member would let it notice the pause too early.
     const paused = instances.find(({ clock }) => clock.paused)
@@ -302,7 +302,7 @@ export class Cluster {
         const route = replication.route(slot)
         if (name !== primary.name && route !== primary.name)
           return `${name} routes slot ${slot} to ${route}, but the primary is ${primary.name}`
-        if (name === primary.name || evicting || !replication.isInSync(slot)) continue
+        if (name === primary.name || !replication.isInSync(slot)) continue
         const own = store.slotDigest(slot)
         if (own.high !== digest.high || own.low !== digest.low)
           return `slot ${slot} differs between ${primary.name} and ${name}`

@@ -5,7 +5,7 @@
  */
 
 import { AssertionError } from 'node:assert'
-import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { SLOT_COUNT, setUnshardedDatabases } from '../../../src/model/slot.ts'
 import { cluster } from '../../support/cluster.ts'
 import { DataWatch } from './data-watch.ts'
 import { Exemptions } from './exemptions.ts'
@@ -14,6 +14,7 @@ import { History } from './history/history.ts'
 import { watchLabels } from './label-watch.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
+import { StreamWatch } from './stream-watch.ts'
 import { Timeline } from './timeline.ts'
 import { Trace } from './trace.ts'
 import { Verdict, type Violation } from './verdict.ts'
@@ -21,6 +22,7 @@ import { Volumes } from './volumes.ts'
 import { Clients } from './workloads/clients.ts'
 import { Collections } from './workloads/collections.ts'
 import { ExpiringKeys } from './workloads/expiring-keys.ts'
+import { Fillers } from './workloads/fillers.ts'
 import { LeasedFills } from './workloads/leased-fills.ts'
 import { NearCaches } from './workloads/near-caches.ts'
 import { Pairs } from './workloads/pairs.ts'
@@ -47,6 +49,7 @@ export interface Outcome {
 }
 
 const QUIET_MS = 1500
+const FILL_MS = 60_000
 const AFTER_HEAL_MS = 2000
 const AGREED_MS = 3000
 /**
@@ -78,18 +81,23 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
       answers: {},
       exemptions: {},
     }
+  } finally {
+    // Members set this for the whole process.
+    setUnshardedDatabases(0)
   }
 }
 
 function runSeed(seed: number, print: boolean): Outcome {
   const plan = planOf(seed)
+  const { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition } = plan
   const run = cluster({
     nodes: plan.nodes,
     seed,
     replicas: plan.replicas,
     zones: plan.zones,
     network: { loss: plan.loss, duplication: plan.duplication, maxDelayMs: plan.maxDelayMs },
-    node: { maxMemoryBytes: plan.maxMemoryBytes, partition: plan.partition, ...plan.lifetimes },
+    node: { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition, ...plan.lifetimes },
+    gossipedDatabasesOf: () => unshardedDatabases,
     verbose: print,
   })
   const verdict = new Verdict(() => run.clock.now())
@@ -97,7 +105,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   const faults = new Faults(run, plan, trace)
   const timeline = new Timeline(run, faults)
   const exemptions = new Exemptions(plan, timeline)
-  const history = new History(run, timeline, verdict)
+  const history = new History(run, plan, timeline, verdict)
   const clients = new Clients(run, plan, { history, timeline, exemptions, trace, verdict })
   const expiringKeys = new ExpiringKeys(run, plan, { timeline, exemptions, trace, verdict })
   const transfers = new Transfers(run, plan, { exemptions, trace, verdict })
@@ -107,6 +115,8 @@ function runSeed(seed: number, print: boolean): Outcome {
   const nearCaches = new NearCaches(run, plan, { trace, verdict })
   const leasedFills = new LeasedFills(run, plan, { exemptions, trace, verdict })
   const watchers = new Watchers(run, plan, { leasedFills, verdict })
+  const fillers = new Fillers(run, plan, verdict)
+  const streams = new StreamWatch(verdict)
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
@@ -135,6 +145,7 @@ function runSeed(seed: number, print: boolean): Outcome {
       timeline.started(instance)
       history.started(instance)
       data.started(instance)
+      streams.started(instance)
       if (plan.scripts) scripts.started(instance)
     },
     ended(instance) {
@@ -163,10 +174,14 @@ function runSeed(seed: number, print: boolean): Outcome {
   nearCaches.start()
   leasedFills.start()
   watchers.start()
+  fillers.start()
   run.clock.advance(QUIET_MS)
+  if (!within(FILL_MS, () => !fillers.isFilling, 100))
+    verdict.broken('stores become full', `not after ${FILL_MS} ms\n${run.describe()}`)
   faults.begin()
   run.clock.advance(plan.chaosMs)
   faults.heal()
+  fillers.healed()
   if (!within(MOVES_MS, () => faults.settled, 100))
     verdict.broken('members converge', `a planned change does not end\n${run.describe()}`)
   run.clock.advance(AFTER_HEAL_MS)
@@ -178,7 +193,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   collections.stop()
   nearCaches.stop()
   leasedFills.stop()
-  const evicting = plan.kind === 'pressure'
+  fillers.stop()
   // All members may agree during a transfer: the target has taken the slots, and the former owner
   // does not know yet (seed 79).
   const moving = (): boolean =>
@@ -191,8 +206,9 @@ function runSeed(seed: number, print: boolean): Outcome {
     collections.idle &&
     nearCaches.idle &&
     leasedFills.idle &&
+    fillers.idle &&
     !moving() &&
-    run.disagreement(evicting) === null &&
+    run.disagreement() === null &&
     membershipDisagreement(run.instances.values()) === null
   // The agreement must last, because slots may still move back to their preferred owners.
   let agreedSinceMs = Number.POSITIVE_INFINITY
@@ -217,7 +233,7 @@ function runSeed(seed: number, print: boolean): Outcome {
     }
   } else {
     const why =
-      run.disagreement(evicting) ??
+      run.disagreement() ??
       membershipDisagreement(run.instances.values()) ??
       (moving() ? 'transferring slots are not taken' : `${clients.underWay} requests are not answered`)
     verdict.broken(
@@ -226,6 +242,7 @@ function runSeed(seed: number, print: boolean): Outcome {
     )
   }
   clients.judge()
+  streams.judge()
   verdict.close()
   const virtualMs = run.clock.now()
   run.watcher = null

@@ -1,10 +1,10 @@
 /**
- * Checks the data of all members: in-sync copies, deleted copies, and queues. The checks run when a
- * copy is deleted, and every `LOOK_MS`.
+ * Checks the data of all members: in-sync copies, evictions, deleted copies, and queues. The checks
+ * run when an entry is evicted or a copy is deleted, and every `LOOK_MS`.
  */
 import { showAsJson } from '../../../src/collections/index.ts'
 import { compareEntries, creationMs } from '../../../src/model/creation.ts'
-import { Entry, isCollection } from '../../../src/model/entry.ts'
+import { Entry, isCollection, NEVER } from '../../../src/model/entry.ts'
 import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
 import { ValueKind } from '../../../src/model/item.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
@@ -20,6 +20,7 @@ import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
 import { MAX_UNDER_WAY } from './workloads/clients.ts'
 import { EXPIRING_KEY_CLIENTS, EXPIRING_PREFIX } from './workloads/expiring-keys.ts'
+import { MAX_FILLERS_UNDER_WAY } from './workloads/fillers.ts'
 import { FILL_PREFIX } from './workloads/leased-fills.ts'
 
 const LOOK_MS = 250
@@ -35,7 +36,7 @@ const AWAKE_MS = 1_500
  */
 const IN_SYNC_MS = 1_500
 /** A request waits at most twice: at the member that received it and at the primary. */
-const MAX_QUEUED = 2 * MAX_UNDER_WAY + 8 * EXPIRING_KEY_CLIENTS
+const MAX_QUEUED = 2 * (MAX_UNDER_WAY + MAX_FILLERS_UNDER_WAY) + 8 * EXPIRING_KEY_CLIENTS
 /** More than all clients of a run write. */
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
 /** The backlog of background comparisons. */
@@ -69,6 +70,8 @@ export class DataWatch {
   #lacking = new Map<string, number>()
   /** Tombstones that a copy has purged, by key and version. */
   readonly #purged = new Set<string>()
+  /** By key: the ms of the newest entry or tombstone that a full store has removed. */
+  readonly #evictedMs = new Map<string, number>()
   #looking = true
 
   constructor(cluster: Cluster, plan: Plan, parts: DataWatchParts) {
@@ -98,16 +101,9 @@ export class DataWatch {
     }
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
-      const wasComplete = replication.isInSync(slot)
-      if (entry.tombstone) this.#beforePurge(instance, entry)
-      if (evicted) this.#trace.effect(`${instance.name} evicts ${entry.keyBytes()} of ${entry.ms}-${entry.counter}`)
+      if (entry.tombstone) this.#beforePurge(instance, entry, evicted)
+      if (evicted) this.#beforeEviction(instance, entry, slot)
       dropped(entry, slot, evicted)
-      if (wasComplete && !replication.isInSync(slot)) {
-        this.#verdict.broken(
-          'eviction keeps copies in sync',
-          `slot ${slot} of ${instance.name} is no longer in sync after the removal of ${entry.keyBytes()}`,
-        )
-      }
     }
     const drop = store.drop.bind(store)
     store.drop = (key, start, end, version) => {
@@ -164,9 +160,8 @@ export class DataWatch {
       if (ready) this.#ready.add(instance)
     }
     // A single member always agrees with itself, but its entries have no copies.
-    if (instances.size > 1 && this.#cluster.disagreement(this.#plan.kind === 'pressure') === null)
-      this.#timeline.agreed()
-    if (this.#plan.kind !== 'pressure') this.#lookForGaps()
+    if (instances.size > 1 && this.#cluster.disagreement() === null) this.#timeline.agreed()
+    this.#lookForGaps()
   }
 
   /**
@@ -214,10 +209,22 @@ export class DataWatch {
     return entriesOf(primary, slot).find((entry) => !holds(instance, entry)) ?? null
   }
 
-  #beforePurge({ name }: Instance, entry: Entry): void {
+  #beforeEviction({ name, node }: Instance, entry: Entry, slot: number): void {
+    const key = entry.keyBytes().toString()
+    const what = `${name} evicts ${key} of ${entry.ms}-${entry.counter}`
+    this.#trace.effect(what)
+    this.#evictedMs.set(key, Math.max(entry.ms, this.#evictedMs.get(key) ?? 0))
+    if (!node.internals.replication.isPrimary(slot))
+      this.#verdict.broken('only primaries evict', `${what} from slot ${slot}`)
+    const policy = this.#plan.evictionPolicy
+    const isProtected = policy === 'noeviction' || (policy.startsWith('volatile') && entry.expiresAtMs === NEVER)
+    if (isProtected && !entry.tombstone) this.#verdict.broken('policies protect entries', `${what} under ${policy}`)
+  }
+
+  #beforePurge({ name }: Instance, entry: Entry, evicted: boolean): void {
     this.#purged.add(`${entry.keyBytes()} ${formatVersion(entry)}`)
     const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
-    if (write === undefined || this.#plan.kind === 'pressure') return
+    if (write === undefined || evicted) return
     const ageMs = Math.round(this.#cluster.clock.now() - write.atMs)
     if (ageMs < (this.#plan.lifetimes.tombstoneMs ?? TOMBSTONE_MS) - MAX_SKEW_MS)
       this.#verdict.broken('tombstones live long enough', `${name} purges ${entry.keyBytes()} after ${ageMs} ms`)
@@ -225,9 +232,11 @@ export class DataWatch {
 
   #beforeDrop(instance: Instance, slot: number): void {
     // A replica that was in sync a moment ago may have crashed since.
-    if (this.#plan.kind === 'pressure' || this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
+    if (this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
     const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
-    const wanted = Math.min(this.#plan.replicas + 1, others.filter((other) => this.#isWanted(other)).length)
+    // A replica without any room gives up a copy that nobody has replaced, but never the last one.
+    const most = this.#plan.full ? 1 : this.#plan.replicas + 1
+    const wanted = Math.min(most, others.filter((other) => this.#isWanted(other)).length)
     for (const entry of entriesOf(instance, slot)) {
       const copies = others.filter((other) => holds(other, entry)).length
       // The stream of a deposed primary has brought the entry, and that member still has to merge
@@ -256,12 +265,13 @@ export class DataWatch {
   }
 
   /**
-   * Whether the entry may have expired, been flushed, or been deleted by a tombstone that is
-   * purged.
+   * Whether the entry may have expired, been evicted or flushed, or been deleted by a tombstone
+   * that is purged.
    */
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
     if (key.startsWith(EXPIRING_PREFIX) || key.includes(FILL_PREFIX)) return true
+    if (entry.ms <= (this.#evictedMs.get(key) ?? 0)) return true
     for (const { node } of this.#cluster.instances.values())
       if (Math.abs(creationMs(entry)) <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd))
         return true
@@ -294,8 +304,7 @@ export class DataWatch {
         const found = contentsOf(instance, slot)
         for (const key of new Set([...wanted.keys(), ...found.keys()])) {
           const [one, other] = [wanted.get(key), found.get(key)]
-          // Full members evict different entries.
-          if (one === other || (this.#plan.kind === 'pressure' && versionOf(one) !== versionOf(other))) continue
+          if (one === other) continue
           const differ = `slot ${slot}: ${key} is ${one} at ${primary.name} and ${other} at ${instance.name}`
           this.#verdict.broken('copies converge', differ)
         }
@@ -321,12 +330,6 @@ function holds({ node }: Instance, entry: Entry): boolean {
   return node.internals.store.peek(key, 0, key.length, found) && compareEntries(found, entry) >= 0
 }
 
-const VERSION = ' of '
-
-function versionOf(content: string | undefined): string {
-  return content?.slice(content.lastIndexOf(VERSION)) ?? ''
-}
-
 /** Two copies of a hash may have its fields in another order. */
 function textOf(entry: Entry): string {
   if (!isCollection(entry.kind)) return entry.valueBytes().toString().slice(0, 20)
@@ -340,7 +343,7 @@ function contentsOf(instance: Instance, slot: number): Map<string, string> {
   return new Map(
     entriesOf(instance, slot).map((entry) => {
       const version = `${entry.ms}-${entry.counter}/${entry.writer}`
-      return [entry.keyBytes().toString(), `${entry.tombstone ? 'deleted' : textOf(entry)}${VERSION}${version}`]
+      return [entry.keyBytes().toString(), `${entry.tombstone ? 'deleted' : textOf(entry)} of ${version}`]
     }),
   )
 }

@@ -1,8 +1,8 @@
 /**
  * Exemptions: the only reasons for which a client may miss a write. Each one covers one key or slot
  * for one span of time, and quotes the sentence of docs/concepts/consistency.md that allows it.
- * They follow from what has happened (`timeline.ts`), never from the plan of a run. No write may be
- * missed if all changes are planned.
+ * They follow from what has happened (`timeline.ts`), never from the plan of a run. If all changes
+ * are planned, a write may only be missed because its primary has evicted the key.
  */
 import { AckMode } from '../../../src/cache/operation.ts'
 import { MAX_LEAD_MS } from '../../../src/model/hybrid-clock.ts'
@@ -75,9 +75,10 @@ export class Exemptions {
 
   /** Whether a request may miss a change of a key that has a history. */
   ofLack(lack: Lack): boolean {
-    if (this.#plan.strict.flawless) return false
+    if (this.#plan.strict.flawless) return this.#use(this.#evicted(lack))
     return this.#use(
-      this.#removed(lack) ??
+      this.#evicted(lack) ??
+        this.#removed(lack) ??
         this.#overruled(lack, lack.state) ??
         this.#undone(lack) ??
         this.#destroyed(lack) ??
@@ -88,6 +89,29 @@ export class Exemptions {
 
   /** Whether a request during `seen` may miss a confirmed change of a value. For other keys. */
   ofLoss(key: string, write: Span, seen: Span): boolean {
+    return this.ofEviction(key, { fromMs: write.fromMs, toMs: seen.toMs }) || this.ofUndoing(key, write, seen)
+  }
+
+  /** Whether the key may be missing because it was evicted during the span. */
+  ofEviction(key: string, span: Span): boolean {
+    return this.#use(this.#wasEvicted(key, span) ? 'evicted' : null)
+  }
+
+  /** Whether an item may be back after `removal` was acknowledged without finding it. */
+  ofReturn({ slot }: KeyHistory, removal: Request, seen: Span): boolean {
+    if (this.#plan.strict.flawless) return false
+    const since = { fromMs: removal.fromMs, toMs: seen.toMs }
+    if (this.#timeline.isDivided(slot, since)) return this.#use('divided')
+    const ends = this.#timeline.ends.filter(({ atMs }) => atMs <= seen.toMs)
+    if (this.#plan.disks && ends.length > 0) return this.#use('old volume')
+    if (this.#lostCopies(slot, since)) return this.#use('two failures')
+    // The eviction or removal that the request has relied on ended with its primary.
+    const isUndone = ends.some(({ atMs, soleCopies }) => atMs >= since.fromMs && soleCopies.has(slot))
+    return this.#use(isUndone && !removal.isConfirmed ? 'only copy' : null)
+  }
+
+  /** Like `ofLoss`, for an old state that no eviction explains. */
+  ofUndoing(key: string, write: Span, seen: Span): boolean {
     if (this.#plan.strict.flawless) return false
     const slot = slotOf(Buffer.from(key))
     if (this.#timeline.isDivided(slot, write)) return this.#use('two sides')
@@ -96,12 +120,11 @@ export class Exemptions {
     return this.ofReplacement(key, write, seen)
   }
 
-  /** Like `ofLoss`, for a write that does not depend on the old value. */
+  /** Like `ofUndoing`, for a write that does not depend on the old value. */
   ofReplacement(key: string, write: Span, seen: Span): boolean {
     if (this.#plan.strict.flawless) return false
     const slot = slotOf(Buffer.from(key))
     const since = { fromMs: write.fromMs, toMs: seen.toMs }
-    if (this.#wasEvicted(key, since)) return this.#use('evicted')
     if (this.#wasFlushed(since)) return this.#use('flushed')
     if (this.#lostCopies(slot, since)) return this.#use('two failures')
     if (this.#mayBeDiscarded(slot, since)) return this.#use('purged')
@@ -177,12 +200,15 @@ export class Exemptions {
     return this.#timeline.keptAllButOne({ fromMs: division?.fromMs ?? fromMs, toMs: seen.toMs })
   }
 
-  /** A lack of memory or a flush has removed the value. */
+  /** The key was missing after the change, because it was evicted. */
+  #evicted({ history, change, state }: Lack): Exemption | null {
+    const toMs = missingMsOf(state)
+    return toMs !== null && this.#wasEvicted(history.key, { fromMs: change.base.atMs, toMs }) ? 'evicted' : null
+  }
+
+  /** A merge of full members or a flush has removed the value. */
   #removed({ history, change, state, seen }: Lack): Exemption | null {
-    const { value } = state
-    const missingMs = value === null ? state.atMs : isFromMissing(value) ? value.base.atMs : null
-    if (missingMs !== null && this.#wasEvicted(history.key, { fromMs: change.base.atMs, toMs: missingMs }))
-      return 'evicted'
+    const missingMs = missingMsOf(state)
     if (missingMs !== null && this.#mayBeDiscarded(history.slot, { fromMs: change.atMs, toMs: missingMs }))
       return 'purged'
     // A member that has not heard of the flush may go on changing a value that it has deleted. What
@@ -396,7 +422,7 @@ export class Exemptions {
   /** Whether a full member has purged entries of the slot while it was divided, or just before. */
   #mayBeDiscarded(slot: number, { fromMs, toMs }: Span): boolean {
     const timeline = this.#timeline
-    if (this.#plan.kind !== 'pressure') return false
+    if (!this.#plan.full) return false
     return (timeline.divisions[slot] ?? []).some(
       (division) =>
         division.toMs >= fromMs &&
@@ -406,7 +432,10 @@ export class Exemptions {
   }
 
   #wasEvicted(key: string, { fromMs, toMs }: Span): boolean {
-    return this.#timeline.evictions.get(key)?.some(({ atMs }) => atMs >= Math.floor(fromMs) && atMs <= toMs) === true
+    return (this.#timeline.evictions.get(key) ?? []).some(
+      ({ atMs, wasPrimary }) =>
+        (wasPrimary || !this.#plan.strict.flawless) && atMs >= Math.floor(fromMs) && atMs <= toMs,
+    )
   }
 
   /** Whether a flush ran at some time from the sending of a write until a later request. */
@@ -424,6 +453,11 @@ export class Exemptions {
       ({ atMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && atMs <= toMs && soleCopies.has(slot),
     )
   }
+}
+
+/** When the key was missing, if the state is that or was built from that. */
+function missingMsOf({ value, atMs }: State): number | null {
+  return value === null ? atMs : isFromMissing(value) ? value.base.atMs : null
 }
 
 /** Whether the majority has made a change, and a minority has derived all its rivals. */

@@ -103,16 +103,16 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'declared-dead.test.ts',
     test: 'a copy that has missed writes is not in sync when its member meets the primary again',
   },
-  'eviction-ends-in-sync': {
-    consequence: 'the copies of a full member are never in sync, so a rolling update stops',
+  'eviction-not-streamed': {
+    consequence: 'replicas keep the entries that their primary has evicted, so deleted keys return',
     rewrites: [
       {
         file: 'replication/replication.ts',
-        find: '      this.#localReplicas.noteEviction()\n',
-        replace: '      this.#localReplicas.noteEviction()\n      this.#table.markOutOfSync(slot)\n',
+        find: 'this.#replicas.writeDrop(',
+        replace: 'if (!evicted) this.#replicas.writeDrop(',
       },
     ],
-    seed: 5,
+    seed: 25,
   },
   'readiness-not-latched': {
     consequence: 'one crash makes all other members unready, so the Service has no endpoints',

@@ -6,7 +6,8 @@
  * may fail. If members only crash, no slot may have two primaries. Consecutive seeds have different
  * kinds of plans, so that any hundred seeds cover all kinds.
  */
-import { SeededRandom } from '../../../src/lib/random.ts'
+import type { EvictionPolicy } from '../../../src/lib/eviction-policies.ts'
+import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 
 export type FaultKind =
   | 'roll'
@@ -40,7 +41,10 @@ export interface Fault {
 
 /** The guarantees that hold under the faults of a run. */
 export interface Strictness {
-  /** All changes are planned: no request fails, no write is lost and no read is stale. */
+  /**
+   * All changes are planned: no request fails, no write is lost and no read is stale. In a full
+   * store, a primary may evict keys, and the policy may refuse writes.
+   */
   readonly flawless: boolean
   /** No member is partitioned or paused, so no slot has two primaries. */
   readonly oneExecutor: boolean
@@ -48,13 +52,22 @@ export interface Strictness {
 
 export interface Plan {
   readonly seed: number
-  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'expiry' | 'blackout' | 'link' | 'mixed'
+  readonly kind: 'planned' | 'crashes' | 'exile' | 'expiry' | 'blackout' | 'link' | 'mixed'
   readonly nodes: number
   readonly replicas: number
   /** By ordinal. Reads that accept a replica go to one in their member's zone. */
   readonly zones: readonly string[]
   readonly partition: 'serve' | 'refuse'
+  /** The stores are full before the first fault, and stay so (`workloads/fillers.ts`). */
+  readonly full: boolean
   readonly maxMemoryBytes: number
+  readonly evictionPolicy: EvictionPolicy
+  /** A bit for each database that is not sharded. See `keyPrefixOf`. */
+  readonly unshardedDatabases: number
+  /** Clients remove items of lists and hashes, and delete keys that are cold or were evicted. */
+  readonly removals: boolean
+  /** No fault happens for `CALM_MS` before one of the faults. */
+  readonly calm: boolean
   /** Shorter times for absent members and tombstones than the defaults. */
   readonly lifetimes: { readonly rejoinGraceMs?: number; readonly tombstoneMs?: number }
   /** Cut links reject connections, as a firewall can. */
@@ -109,9 +122,9 @@ const ALL: readonly FaultKind[] = [
   'reset',
   'storm',
 ]
-const KINDS = ['mixed', 'planned', 'mixed', 'crashes', 'mixed', 'pressure', 'mixed', 'mixed'] as const
-/** The memory limit in plans of the kind `pressure`: the indexes and a few hundred values. */
-const PRESSED_BYTES = 640 * 1024
+const KINDS = ['mixed', 'planned', 'mixed', 'crashes', 'mixed', 'mixed', 'mixed', 'mixed'] as const
+/** The memory limit of a full store: 512 KiB of fixed tables, and a few hundred values. */
+const FULL_BYTES = 768 * 1024
 const AMPLE_BYTES = 64 * 1024 * 1024
 /**
  * One of so many seeds has an exile: a member is isolated for longer than it stays on the ring and
@@ -131,13 +144,13 @@ const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 const PAIR_SEEDS: readonly number[] = [1, 11, 27, 57]
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
-/** Five of 32 seeds have collections: planned, crashes, pressure and two mixed. */
+/** Five of 32 seeds have collections: planned, crashes and three mixed. */
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
-/** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
+/** Five of 32 seeds have clients with near caches: planned, crashes and three mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
 /** Eight of 64 seeds have leases and watches: planned, two of crashes and five mixed. */
 const LEASED_FILL_SEEDS: readonly number[] = [2, 16, 30, 43, 47, 49, 54, 59]
-/** Eight of 64 seeds have volumes: two planned, two of crashes, pressure, mixed, and these two. */
+/** Eight of 64 seeds have volumes: two planned, two of crashes, two mixed, and these two. */
 const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
 /** One of so many seeds has two zones. */
@@ -146,6 +159,33 @@ const ZONE_SEEDS = 5
 const REJECT_SEEDS: readonly number[] = [2, 5]
 /** One of so many seeds polls its replicas. In the others, idle streams stay quiet. */
 const POLL_SEEDS = 3
+/** A third of all seeds are full: one of eight, which is mixed, and three of 13 of every kind. */
+const FULL_MIXED_SEED = 5
+const FULL_SEEDS: readonly number[] = [2, 5, 12]
+/** The policies of full stores, as often as plans have them. */
+const POLICIES: readonly EvictionPolicy[] = [
+  'allkeys-lhd',
+  'allkeys-lhd',
+  'allkeys-lhd',
+  'allkeys-lru',
+  'allkeys-lfu',
+  'volatile-lru',
+  'volatile-lfu',
+  'volatile-ttl',
+  'noeviction',
+  'noeviction',
+]
+/** The shares of full plans with a calm gap, and with a database that is not sharded. */
+const CALM_SHARE = 0.35
+const UNSHARDED_SHARE = 0.25
+/** Of 29 seeds, one has a calm gap and two have such a database, whether they are full or not. */
+const CALM_SEED = 17
+const UNSHARDED_SEEDS: readonly number[] = [7, 20]
+const UNSHARDED_DATABASE = 1
+/** Longer than members expect a merge, or keep copies that are not assigned to them. */
+const CALM_MS = 30_000
+/** The usual time that a rolling update takes for one member. */
+const ROLL_MS = 10_000
 /** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
 const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
 /** Short enough that an exile lasts longer than both. */
@@ -159,6 +199,37 @@ function kindOf(seed: number): Plan['kind'] {
   if (seed % RARE === LINK_SEED) return 'link'
   if (BLACKOUT_SEEDS.includes(seed % (4 * RARE))) return 'blackout'
   return KINDS[seed % KINDS.length] as Plan['kind']
+}
+
+type Storage = Pick<Plan, 'full' | 'maxMemoryBytes' | 'evictionPolicy' | 'unshardedDatabases' | 'removals'>
+
+function storageOf(seed: number, random: SeededRandom): Storage {
+  const full = seed % KINDS.length === FULL_MIXED_SEED || FULL_SEEDS.includes(seed % 13)
+  const isUnsharded = (full && random.next() < UNSHARDED_SHARE) || UNSHARDED_SEEDS.includes(seed % 29)
+  return {
+    full,
+    maxMemoryBytes: full ? FULL_BYTES : AMPLE_BYTES,
+    evictionPolicy: full ? (POLICIES[randomBelow(random, POLICIES.length)] as EvictionPolicy) : 'allkeys-lhd',
+    unshardedDatabases: isUnsharded ? 1 << UNSHARDED_DATABASE : 0,
+    removals: full || isUnsharded,
+  }
+}
+
+/** Delays the faults from index `first` on until `CALM_MS` after the end of the earlier ones. */
+function withCalmGap(faults: readonly Fault[], first: number, nodes: number): Fault[] {
+  const endOf = ({ kind, atMs, forMs }: Fault): number => atMs + (kind === 'roll' ? nodes * ROLL_MS : forMs)
+  const delayMs = Math.max(0, ...faults.slice(0, first).map(endOf)) + CALM_MS - (faults[first] as Fault).atMs
+  return faults.map((fault, i) => (i < first ? fault : { ...fault, atMs: fault.atMs + delayMs }))
+}
+
+/** The start of the `n`th stored key of a client. A third are in the unsharded database, if any. */
+export function keyPrefixOf({ unshardedDatabases }: Plan, n: number): string {
+  return unshardedDatabases !== 0 && n % 3 === 0 ? String.fromCharCode(0, UNSHARDED_DATABASE) : ''
+}
+
+/** Whether this error is the refusal of a full store whose policy protects entries. */
+export function mayRefuse({ evictionPolicy }: Plan, code: string | undefined): boolean {
+  return code === 'OUT_OF_MEMORY' && !evictionPolicy.startsWith('allkeys')
 }
 
 export function planOf(seed: number): Plan {
@@ -189,7 +260,7 @@ export function planOf(seed: number): Plan {
   // Each run has only some kinds of faults, because one kind can hide the effect of another.
   const kinds = known.filter(() => often(0.45))
   if (kinds.length === 0) kinds.push(known[whole(0, known.length - 1)] as FaultKind)
-  const faults: Fault[] = []
+  let faults: Fault[] = []
   let atMs = 0
   const count = link ? 0 : kind === 'planned' ? whole(1, 3) : whole(2, 7)
   for (let i = 0; i < count; i++) {
@@ -231,7 +302,18 @@ export function planOf(seed: number): Plan {
       { kind: 'blackout', atMs: crashMs + awayMs, forMs, draw: 0, secondDraw: 0 },
     )
   }
-  const dividedMs = kind === 'mixed' && often(0.15) ? between(500, 12_000) : 0
+  // A generator of their own, so that these properties change nothing else in a plan.
+  const separate = new SeededRandom(Math.imul(seed, 0x85ebca6b) ^ 0xf0770)
+  const storage = storageOf(seed, separate)
+  // The faults of the other kinds depend on each other's times.
+  const calm =
+    !exile && !blackout && !link && ((storage.full && separate.next() < CALM_SHARE) || seed % 29 === CALM_SEED)
+  if (calm) faults = withCalmGap(faults, faults.length === 1 ? 0 : 1 + randomBelow(separate, faults.length - 1), nodes)
+  // The entries of a full cluster that may not evict do not fit into fewer members.
+  if (kind === 'planned' && storage.evictionPolicy === 'noeviction')
+    faults = faults.map((fault) => (fault.kind === 'scale-down' ? { ...fault, kind: 'stop' } : fault))
+  const mayStartDivided = kind === 'mixed' && seed % KINDS.length !== FULL_MIXED_SEED
+  const dividedMs = mayStartDivided && often(0.15) ? between(500, 12_000) : 0
   // Without the API, a removed pod still counts and a new one cannot join. `refuse` must then fail
   // writes, which a run of planned changes does not allow.
   const has = (wanted: FaultKind): boolean => faults.some((fault) => fault.kind === wanted)
@@ -242,7 +324,8 @@ export function planOf(seed: number): Plan {
     nodes,
     replicas: often(0.75) ? 1 : 2,
     zones: seed % ZONE_SEEDS === 0 ? Array.from({ length: nodes + 2 }, (_, i) => `zone-${i % 2}`) : [],
-    maxMemoryBytes: kind === 'pressure' ? PRESSED_BYTES : AMPLE_BYTES,
+    ...storage,
+    calm,
     lifetimes: exile ? BRIEF : blackout ? BLACKOUT_LIFETIMES : {},
     loss: often(0.5) ? 0 : between(0, 0.05),
     duplication: often(0.5) ? 0 : between(0, 0.05),
@@ -255,7 +338,8 @@ export function planOf(seed: number): Plan {
     rejects: REJECT_SEEDS.includes(seed % 7),
     pollsReplicas: seed % POLL_SEEDS === 1,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
-    pairs: PAIR_SEEDS.includes(seed % (4 * RARE)),
+    // The long values of pairs would take half of a full store.
+    pairs: !storage.full && PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
@@ -280,8 +364,14 @@ export function describePlan(plan: Plan): string {
   const cuts = plan.rejects ? ', cuts reject' : ''
   const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms${cuts}`
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
+  const properties = [
+    kind,
+    ...(plan.full ? [`full with ${plan.evictionPolicy}`] : []),
+    ...(plan.unshardedDatabases === 0 ? [] : ['unsharded']),
+    ...(plan.calm ? ['calm'] : []),
+  ]
   return [
-    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${plan.zones.length > 0 ? '2 zones, ' : ''}${plan.partition}, ${network}${offsets}, ${start}`,
+    `seed ${seed}: ${properties.join(', ')}, ${nodes} members, ${replicas} replicas, ${plan.zones.length > 0 ? '2 zones, ' : ''}${plan.partition}, ${network}${offsets}, ${start}`,
     ...lines,
   ].join('\n')
 }

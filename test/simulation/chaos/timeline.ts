@@ -37,6 +37,7 @@ interface Eviction {
   readonly atMs: number
   /** The member reached no other one. */
   readonly wasIsolated: boolean
+  readonly wasPrimary: boolean
 }
 
 /** A primary has purged a tombstone, or evicted an entry, with the time `stampMs`. */
@@ -120,7 +121,8 @@ export class Timeline {
       if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
       if (evicted && !entry.tombstone) {
         const wasIsolated = this.#faults.sideOf(instance).length === 1
-        this.evictions.set(key, [...(this.evictions.get(key) ?? []), { instance, atMs, wasIsolated }])
+        const eviction = { instance, atMs, wasIsolated, wasPrimary: replication.isPrimary(slot) }
+        this.evictions.set(key, [...(this.evictions.get(key) ?? []), eviction])
       }
       dropped(entry, slot, evicted)
     }

@@ -14,6 +14,8 @@ export const INVARIANTS = {
   'minorities remove no pod': 'a member in a minority takes no pod out of the Service',
   'running pods are in the Service': 'a pod whose member runs has its label again in seconds, if the API is available',
   'copies converge': 'after the last fault, all in-sync copies become equal in bounded time, including tombstones',
+  'in-sync copies are equal':
+    'an in-sync copy has exactly the entries that its primary had at that position of the stream, unless they expired or were invalidated',
   'in-sync copies are current':
     'an in-sync copy has every entry that is older than the longest allowed silence of its stream',
   'histories are linearizable': 'while no fault touches a slot, the requests for its keys take effect one at a time',
@@ -32,7 +34,7 @@ export const INVARIANTS = {
   'flushed stays flushed': 'no read returns a value that was acknowledged before a flush or an invalidation began',
   'planned changes keep replicas': 'during planned changes, replicas acknowledge every write that asks for it',
   'planned changes lose nothing':
-    'during planned changes, no request fails, no read is stale and no acknowledged write is lost',
+    'during planned changes, no request fails, no read is stale and no write is lost unless its primary evicts it',
   'no phantom writes':
     'every value was written by a client, a refused write has no effect, and no write is executed twice',
   'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
@@ -46,7 +48,9 @@ export const INVARIANTS = {
   'near caches are current':
     'no client that tracks or watches its keys keeps an old value for much longer than a second',
   'copies are replaced first': 'a copy is deleted only after all assigned members have its entries',
-  'eviction keeps copies in sync': 'a copy stays in sync when it evicts an entry, so that a full cache can be updated',
+  'only primaries evict': 'no member evicts an entry or a tombstone of a slot that it is not the primary of',
+  'policies protect entries': 'noeviction evicts no entry, and a volatile policy none without an expiry',
+  'stores become full': 'in a full plan, every member evicts before the first fault, or noeviction refuses a write',
   'readiness is stable': 'a member that was ready stays ready until it stops',
   'queues are bounded': 'every queue stays below its limit, and is empty at the end',
 } as const
@@ -60,11 +64,12 @@ export interface Violation {
   readonly what: string
 }
 
-/** Later violations usually have the same cause. */
-const MAX_KEPT = 50
+/** For each invariant. Later violations usually have the same cause. */
+const MAX_KEPT = 10
 
 export class Verdict {
   readonly violations: Violation[] = []
+  readonly #counts = new Map<Invariant, number>()
   readonly #now: () => number
   readonly #open: (Violation & { readonly isExempt: () => boolean })[] = []
 
@@ -77,7 +82,9 @@ export class Verdict {
   }
 
   broken(invariant: Invariant, what: string, atMs: number = this.#now()): void {
-    if (this.violations.length < MAX_KEPT) this.violations.push({ invariant, atMs, what })
+    const count = this.#counts.get(invariant) ?? 0
+    this.#counts.set(invariant, count + 1)
+    if (count < MAX_KEPT) this.violations.push({ invariant, atMs, what })
   }
 
   /** A violation, unless an exemption covers it. That is known only at the end of the run. */

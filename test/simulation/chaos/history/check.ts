@@ -6,6 +6,7 @@
  * 2. The state that a request found accounts for every change that a client knew of when the
  *    request was sent. For a write, also for the acknowledged writes that were executed before it.
  *    A read with max-stale may lack recent changes, except those made through its own member.
+ * 3. An item does not return after a removal that did not find it, and so has written nothing.
  *
  * Without exemptions, the order of execution then is a linearization (Herlihy and Wing, 1990). Each
  * missing change needs an exemption of its own. The invariants only name the kind of a violation.
@@ -79,6 +80,20 @@ class KeyCheck {
         change.knownMs = Math.min(change.knownMs, request.toMs)
     for (const write of this.#history.writes) yield* this.#checkRepetition(write)
     for (const observation of observations) yield* this.#checkObservation(observation)
+    for (const observation of observations) yield* this.#checkRemoval(observation, observations)
+  }
+
+  /** Clients remove only items that were written before, and no item is written twice. */
+  *#checkRemoval({ request: removal, own }: Observation, observations: readonly Observation[]): Generator<Finding> {
+    const { item } = removal.command
+    if (item === undefined || own !== undefined) return
+    for (const { request, state } of observations) {
+      const seen = { fromMs: request.fromMs - request.maxStaleMs, toMs: request.toMs }
+      if (seen.fromMs <= removal.toMs || state.value?.write?.content?.includes(item) !== true) continue
+      if (this.#parts.exemptions.ofReturn(this.#history, removal, seen)) continue
+      const what = `has found ${item} after its removal by #${removal.n}`
+      yield { invariant: 'deleted stays deleted', request, what, marked: [removal] }
+    }
   }
 
   *#checkWrite(write: Write): Generator<Finding> {

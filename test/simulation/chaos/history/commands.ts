@@ -25,6 +25,8 @@ export interface Command {
   readonly name: string
   /** `replace`: the result does not depend on the old value. `derive`: it does. */
   readonly effect: 'read' | 'replace' | 'derive'
+  /** The element or field that the command removes. */
+  readonly item?: string
   operation(key: string, n: number): Operation
   /** The content afterwards: `null` for a missing key, `undefined` if nothing is written. */
   apply(before: Content | null, n: number): Content | null | undefined
@@ -112,6 +114,21 @@ const HSET: Command = {
   effect: 'derive',
   operation: (key, n) => operationOf(Op.WriteCollection, key, encode(HashCommand.Set, `f${n}`, FIELD_VALUE)),
   apply: (before, n) => [...whole(before), `f${n}`].sort(),
+}
+
+/** LREM or HDEL of one item. The item or the whole key may be missing. */
+export function removalOf(type: 'list' | 'hash', item: string): Command {
+  const command = type === 'list' ? encode(ListCommand.Remove, '0', item) : encode(HashCommand.Delete, item)
+  return {
+    name: `${type === 'list' ? 'LREM' : 'HDEL'} ${item}`,
+    effect: 'derive',
+    item,
+    operation: (key) => operationOf(Op.WriteCollection, key, command),
+    apply: (before) => {
+      if (before === null || !before.includes(item)) return undefined
+      return before.length === 1 ? null : before.filter((other) => other !== item)
+    },
+  }
 }
 
 /** By type: its read, its first write, and all commands as often as clients send them. */

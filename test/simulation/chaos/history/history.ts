@@ -10,6 +10,7 @@ import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { keyPrefixOf, type Plan } from '../plan.ts'
 import { type End, offersCopies, type Span, seconds, type Timeline } from '../timeline.ts'
 import type { Verdict } from '../verdict.ts'
 import { type Command, type Content, contentOf, type KeyType, originOf } from './commands.ts'
@@ -126,18 +127,21 @@ const INSTANT_MS = 1e-6
 export class History {
   readonly keys = new Map<string, KeyHistory>()
   readonly #cluster: Cluster
+  readonly #plan: Plan
   readonly #timeline: Timeline
   readonly #verdict: Verdict
   readonly #found = new Entry()
 
-  constructor(cluster: Cluster, timeline: Timeline, verdict: Verdict) {
+  constructor(cluster: Cluster, plan: Plan, timeline: Timeline, verdict: Verdict) {
+    this.#plan = plan
     this.#timeline = timeline
     this.#cluster = cluster
     this.#verdict = verdict
   }
 
   add(type: KeyType): KeyHistory {
-    const history = new KeyHistory(`${type}:${this.keys.size}`, type)
+    const n = this.keys.size
+    const history = new KeyHistory(`${keyPrefixOf(this.#plan, n)}${type}:${n}`, type)
     this.keys.set(history.key, history)
     return history
   }

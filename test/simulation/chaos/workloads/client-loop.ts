@@ -2,7 +2,9 @@
  * Client loop: a few clients that each send a request to a random member and, some time after the
  * response, the next one.
  */
+import type { Cache } from '../../../../src/cache/cache.ts'
 import type { Random } from '../../../../src/lib/random.ts'
+import { clientKey, databaseOf } from '../../../../src/model/stored-key.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import type { Span } from '../timeline.ts'
 
@@ -87,6 +89,12 @@ export class ClientLoop {
     }
     clock.after(network.delay(), () => instance.clock.run(() => send(instance, respond)))
   }
+}
+
+/** The database of a stored key at a member, and the key that a client uses there. */
+export function addressOf({ node }: Instance, stored: string): { readonly cache: Cache; readonly name: string } {
+  const key = Buffer.from(stored)
+  return { cache: node.cache.select(databaseOf(key, 0)), name: clientKey(key).toString() }
 }
 
 /**

@@ -15,13 +15,12 @@ import type { CacheError } from '../../../../src/model/errors.ts'
 import { formatVersion } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
-import { setOf } from '../../../support/operations.ts'
 import { type CheckParts, checkKey } from '../history/check.ts'
-import { COMMANDS, type Command, type KeyType, LPOP, replyOf, SET } from '../history/commands.ts'
+import { COMMANDS, type Command, DEL, type KeyType, LPOP, removalOf, replyOf, SET } from '../history/commands.ts'
 import type { History, KeyHistory, Request, Response } from '../history/history.ts'
-import type { Plan } from '../plan.ts'
+import { mayRefuse, type Plan } from '../plan.ts'
 import type { Trace } from '../trace.ts'
-import { isAlone } from './client-loop.ts'
+import { addressOf, isAlone } from './client-loop.ts'
 
 const WAITING_CLIENTS = 3
 const INTERVAL_MS = 90
@@ -50,7 +49,11 @@ const BLOCK_SHARE = 0.5
 const READ_BACK_SHARE = 0.2
 const WAIT_MS = 2000
 const BLOCK_MS = 3000
-const FILLER = 'x'.repeat(4000)
+/** In plans with removals: their share of all requests, and the share of DEL in them. */
+const REMOVAL_SHARE = 0.12
+const DEL_SHARE = 0.4
+/** Removals prefer so many of the keys that were evicted last. */
+const EVICTED_KEYS = 8
 
 interface ClientsParts extends Omit<CheckParts, 'plan'> {
   readonly history: History
@@ -126,13 +129,8 @@ export class Clients {
 
   #act(next: () => void): void {
     const instance = this.#member()
-    if (this.#plan.kind === 'pressure' && this.#often(0.5)) {
-      const filler = setOf(`filler-${++this.#requests}`, FILLER)
-      instance?.clock.run(() => instance.node.cache.execute(filler, () => {}))
-      next()
-      return
-    }
-    const message = this.#nextMessage()
+    const removes = this.#plan.removals && this.#keys.length > 0 && this.#often(REMOVAL_SHARE)
+    const message = removes ? this.#nextRemoval() : this.#nextMessage()
     this.#send(message, instance, ({ command, response }) => {
       if (response !== null && command.effect !== 'read' && this.#often(READ_BACK_SHARE))
         this.#readBack(message.key, instance)
@@ -145,10 +143,10 @@ export class Clients {
 
   /** Reads the busy keys in batches, which only a copy on this member answers. */
   #pollReplicas(instance: Instance): void {
-    const { cache } = instance.node
     const { replication } = instance.node.internals
     for (const key of this.#busy) {
       if (!instance.accepting || replication.isPrimary(key.slot)) continue
+      const { cache, name } = addressOf(instance, key.key)
       const { read } = COMMANDS[key.type]
       // A copy that waits for its merge has entries of another side.
       const term = replication.needsMerge(key.slot) ? null : replication.term(key.slot)
@@ -156,10 +154,8 @@ export class Clients {
       const answered = (_: number, outcome: Outcome): void =>
         this.#finish(message, this.#record(message, instance, term), 'ok', 'acknowledged', [responseOf(key, outcome)])
       const prepare = (operation: Operation, { code, flags, value, valueStart, valueEnd }: Operation): Operation =>
-        Object.assign(operation.reset(code), { flags })
-          .setKey(Buffer.from(key.key))
-          .setValue(value, valueStart, valueEnd)
-      executeListStart(cache, [read.operation(key.key, 0)], prepare, answered, message.maxStaleMs)
+        Object.assign(operation.reset(code), { flags }).setKey(Buffer.from(name)).setValue(value, valueStart, valueEnd)
+      executeListStart(cache, [read.operation(name, 0)], prepare, answered, message.maxStaleMs)
     }
   }
 
@@ -167,6 +163,18 @@ export class Clients {
     if (!instance?.accepting) return
     const read = plain(key, COMMANDS[key.type].read, AckMode.Local)
     this.#send({ ...read, maxStaleMs: Math.max(...STALE_LIMITS_MS) }, instance, () => {})
+  }
+
+  /** Deletes a key that was just evicted or is cold, or removes an item that the key once had. */
+  #nextRemoval(): Message {
+    const { evictions } = this.#parts.timeline
+    const evictedMs = ({ key }: KeyHistory): number => evictions.get(key)?.at(-1)?.atMs ?? 0
+    const evicted = this.#keys.filter((key) => evictedMs(key) > 0).sort((a, b) => evictedMs(b) - evictedMs(a))
+    const key = this.#pick(evicted.length > 0 && this.#often(0.5) ? evicted.slice(0, EVICTED_KEYS) : this.#keys)
+    const items = key.writes.findLast(({ content }) => content !== null)?.content ?? []
+    const ack = this.#pick(ACKS)
+    if (key.type === 'counter' || items.length === 0 || this.#often(DEL_SHARE)) return plain(key, DEL, ack)
+    return plain(key, removalOf(key.type, this.#pick(items)), ack)
   }
 
   #nextMessage(): Message {
@@ -224,13 +232,13 @@ export class Clients {
       clock.after(0, () => done(last))
       return
     }
-    const { cache } = instance.node
-    const responses: Response[] = []
+    const { cache, name } = addressOf(instance, message.key.key)
+    const responses: (Response | null)[] = []
     let since = 0
     const execute = (respond: (error: CacheError | null) => void): void => {
-      const operations = requests.map((request) => operationOf(message.key.key, request))
+      const operations = requests.map((request) => operationOf(name, request))
       const each = (_: number, outcome: Outcome): void => {
-        responses.push(responseOf(message.key, outcome))
+        responses.push(mayRefuse(this.#plan, outcome.error ?? undefined) ? null : responseOf(message.key, outcome))
       }
       since = cache.cluster.turnMs
       if (operations.length > 1) cache.transact(operations, each, respond)
@@ -273,7 +281,7 @@ export class Clients {
       (replicas) => {
         const what = `${instance.name} answers WAIT 1 after #${requests[0]?.n} of ${key} in slot ${slot} with ${replicas}`
         this.#parts.trace.effect(what)
-        if (replicas) for (const request of requests) request.isConfirmed = true
+        if (replicas) for (const request of requests) request.isConfirmed = request.fate === 'acknowledged'
         else if (this.#plan.strict.flawless && !wasAlone && !isAlone(this.#cluster))
           this.#parts.verdict.broken('planned changes keep replicas', what)
         done()
@@ -312,18 +320,23 @@ export class Clients {
     requests: readonly Request[],
     said: string,
     fate: Request['fate'],
-    responses: readonly Response[],
+    responses: readonly (Response | null)[],
   ): void {
     this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
     for (const [i, request] of requests.entries()) {
       const { n, command, ack, through } = request
+      // A full store can refuse one command of a transaction and execute the others.
+      if (responses[i] === null) {
+        Object.assign(request, { said: 'OUT_OF_MEMORY', fate: 'refused', toMs: this.#cluster.clock.now() })
+        continue
+      }
       const response = responses[i] ?? null
       const isConfirmed = fate === 'acknowledged' && ack !== AckMode.Local
       Object.assign(request, { said, fate, response, isConfirmed, toMs: this.#cluster.clock.now() })
       const what = `${through} answers #${n} ${command.name} of ${key.key} in slot ${key.slot} with ${said}`
       this.#parts.trace.effect(`${what} ${response?.version ?? ''}`)
       if (fate === 'acknowledged' || !this.#plan.strict.flawless || through === 'nobody') continue
-      if (said === 'NO_REPLICAS' && isAlone(this.#cluster)) continue
+      if ((said === 'NO_REPLICAS' && isAlone(this.#cluster)) || mayRefuse(this.#plan, said)) continue
       const isAboutReplicas = said === 'NOT_CONFIRMED' || said === 'NO_REPLICAS'
       this.#parts.verdict.broken(
         isAboutReplicas ? 'planned changes keep replicas' : 'planned changes lose nothing',

@@ -9,7 +9,7 @@ import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
 import type { Cluster } from '../../../support/cluster.ts'
 import type { Exemptions } from '../exemptions.ts'
-import type { Plan } from '../plan.ts'
+import { mayRefuse, type Plan } from '../plan.ts'
 import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
@@ -106,7 +106,9 @@ export class Collections {
   #judgeRun(number: number, { key, fate, deleted, span }: Run, count: number, seen: Span): void {
     const isLost = count === 0 && fate === 'acknowledged' && deleted === null
     const isBack = count > 0 && deleted === 'acknowledged'
-    const isUndone = (isLost || isBack) && !this.#parts.exemptions.ofLoss(key, span, seen)
+    const { exemptions } = this.#parts
+    const isUndone =
+      (isLost && !exemptions.ofLoss(key, span, seen)) || (isBack && !exemptions.ofUndoing(key, span, seen))
     if (count > 1 || (count > 0 && fate === 'refused') || isUndone)
       this.#parts.verdict.broken(
         'collections keep changes',
@@ -152,7 +154,7 @@ export class Collections {
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate, span)
       const isAlone = error?.code === 'NO_REPLICAS' && this.#loop.isAlone
-      if (this.#plan.strict.flawless && fate !== 'acknowledged' && !isAlone)
+      if (this.#plan.strict.flawless && fate !== 'acknowledged' && !isAlone && !mayRefuse(this.#plan, error?.code))
         this.#parts.verdict.broken(
           'planned changes lose nothing',
           `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`,

@@ -8,6 +8,7 @@
  */
 import { AckMode, Condition, Op, type Operation } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
+import { leaseKey } from '../../../../src/model/stored-key.ts'
 import { tagList } from '../../../../src/model/tags.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
@@ -203,6 +204,7 @@ export class LeasedFills {
     this.#parts.verdict.brokenUnless(
       () =>
         exemptions.ofTiming(LEASE_MS - (both.toMs - both.fromMs), both) ||
+        exemptions.ofEviction(leaseKey(Buffer.from(row.key)).toString(), both) ||
         exemptions.ofUnconfirmed(row.key, one, both) ||
         ((one.token.writer !== other.token.writer || exemptions.hasEnded(one.token.writer, both)) &&
           exemptions.ofLoss(row.key, one, both)),

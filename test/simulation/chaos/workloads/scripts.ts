@@ -18,7 +18,7 @@ import { ScriptEngine } from '../../../../src/scripting/index.ts'
 import { accessWith } from '../../../support/access.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import type { Exemptions } from '../exemptions.ts'
-import type { Plan } from '../plan.ts'
+import { mayRefuse, type Plan } from '../plan.ts'
 import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
@@ -40,7 +40,7 @@ const GROUPS: readonly (readonly string[])[] = [
   ['script-3a', 'script-3b'],
 ]
 /** Error replies which say that nothing was executed. */
-const UNWRITTEN = /^-(TRYAGAIN|NOREPLICAS|CLUSTERDOWN) /
+const UNWRITTEN = /^-(TRYAGAIN|NOREPLICAS|CLUSTERDOWN|OOM) /
 
 interface Run {
   readonly group: readonly string[]
@@ -154,9 +154,11 @@ export class Scripts {
       if (values !== null) run.status = 'acknowledged'
       else if (UNWRITTEN.test(reply)) run.status = 'refused'
       if (!this.#plan.strict.flawless) return
-      if (values === null && !(reply.startsWith('-NOREPLICAS') && this.#loop.isAlone))
+      const isFull = reply.startsWith('-OOM') && mayRefuse(this.#plan, 'OUT_OF_MEMORY')
+      if (values === null && !isFull && !(reply.startsWith('-NOREPLICAS') && this.#loop.isAlone))
         this.#parts.verdict.broken('planned changes lose nothing', `run ${number} on ${group}: ${reply}`)
-      if (values?.some((value) => value.join() !== values[0]?.join()))
+      const isEvicted = (key: string): boolean => this.#parts.exemptions.ofEviction(key, { fromMs: 0, toMs: span.toMs })
+      if (values?.some((value) => value.join() !== values[0]?.join()) && !group.some(isEvicted))
         this.#parts.verdict.broken('scripts are atomic', `run ${number} on ${group} sees a part of another one`)
     })
   }

@@ -8,7 +8,7 @@ import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { Cluster } from '../../../support/cluster.ts'
 import { getOf, operationOf } from '../../../support/operations.ts'
 import type { Exemptions } from '../exemptions.ts'
-import type { Plan } from '../plan.ts'
+import { mayRefuse, type Plan } from '../plan.ts'
 import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
@@ -86,13 +86,14 @@ export class Transfers {
   }
 
   #next(): void {
-    if (this.#random.next() < 0.3) this.#read((values) => this.#checkSum(values))
+    if (this.#random.next() < 0.3) this.#read((values, seen) => this.#checkSum(values, seen))
     else this.#transfer()
   }
 
-  #checkSum(values: readonly number[]): void {
+  #checkSum(values: readonly number[], { toMs }: Span): void {
     const sum = values.reduce((total, value) => total + value, 0)
-    if (this.#plan.strict.flawless && sum !== 0)
+    const isEvicted = ({ key }: Account): boolean => this.#parts.exemptions.ofEviction(key, { fromMs: 0, toMs })
+    if (this.#plan.strict.flawless && sum !== 0 && !this.#accounts.some(isEvicted))
       this.#parts.verdict.broken('transactions are atomic', `a read of all accounts adds up to ${sum}`)
   }
 
@@ -147,7 +148,8 @@ export class Transfers {
         }
         const error = response === null ? 'silence' : response.error
         this.#parts.trace.effect(`${instance.name} answers ${what} with ${error ?? 'ok'}`)
-        if (error !== null && this.#plan.strict.flawless && !(error === 'NO_REPLICAS' && this.#loop.isAlone))
+        const isAlone = error === 'NO_REPLICAS' && this.#loop.isAlone
+        if (error !== null && this.#plan.strict.flawless && !isAlone && !mayRefuse(this.#plan, error))
           this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${instance.name}: ${error}`)
         done(error, span)
       },
