@@ -6,9 +6,10 @@
  * direction: a side that gives up a slot has nothing to merge for a key that it has evicted. So
  * while a write may be unknown to some copy, its eviction sets a bit in a Bloom filter of the slot,
  * on the primary and its replicas. After the merge, the new owner gets the filter and the highest
- * time of these writes. It evicts the matching entries that were created until then. A false
- * positive costs a miss. The owner also tests the entries of a merge against its own filter: the
- * sender has discarded entries below the watermark, but the owner may have evicted more since.
+ * time of these writes. It evicts the matching entries that were created until then, unless the
+ * eviction policy protects them. A false positive costs a miss. The owner also tests the entries of
+ * a merge against its own filter: the sender has discarded entries below the watermark, but the
+ * owner may have evicted more since.
  *
  * The filters are cleared when no member can have anything left to merge.
  */
@@ -168,9 +169,9 @@ export class EvictedKeys {
 
   /** O(entries of the slot). */
   #evict(slot: number, ms: number, filter: Uint8Array): void {
-    const { discards, replicaDropped, watermarks } = this.#context
+    const { discards, replicaDropped, store, watermarks } = this.#context
     const bits = Buffer.from(filter)
-    const isReplaced = (entry: Entry): boolean => matches(bits, ms, entry)
+    const isReplaced = (entry: Entry): boolean => store.isEvictable(entry) && matches(bits, ms, entry)
     discards.begin(slot, isReplaced, (entry) => {
       replicaDropped(entry)
       this.#merges.onEntryDropped(entry, slot, true)
