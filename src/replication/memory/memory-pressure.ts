@@ -9,7 +9,7 @@
  * If nothing can be evicted, the member gives up whole copies:
  *
  * - Copies that only stand in for an absent member yield to writes. They keep receiving new writes,
- *   so `ack=replica` still works.
+ *   so `ack=replica` still works. The writes that they have confirmed go last.
  * - Any other copy is given up if it does not fit even with some memory above the limit.
  */
 import { coalesced } from '../../lib/clock.ts'
@@ -34,6 +34,8 @@ export class MemoryPressure {
   readonly #evictable = new SlotSet()
   /** The copies that yield to writes. */
   #yielding = new SlotSet()
+  /** Those of them that have received at least a part of a snapshot. */
+  readonly #filled = new SlotSet()
   /**
    * The memory of copies that are about to be deleted or replaced. It counts as free, because no
    * eviction would release it.
@@ -82,21 +84,25 @@ export class MemoryPressure {
     const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
     if (this.#isStandIn(slot)) {
       // A second headroom, so that the copy does not yield to the next write.
-      if (roomBytes - yieldingBytes >= headroomBytes) return true
-      this.#noteRefusal()
-      return false
+      const fits = roomBytes - yieldingBytes >= headroomBytes
+      if (fits) this.#filled.add(slot)
+      else this.#noteRefusal()
+      return fits
     }
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     this.giveUp(slot)
     return false
   }
 
-  /** The copy of a slot does not fit. Keeps its entries if only this member may have them. */
-  giveUp(slot: number): void {
+  /**
+   * The copy of a slot does not fit. Keeps its entries if only this member may have them.
+   * `keepsStreamed`: see `SlotStreams.discard`.
+   */
+  giveUp(slot: number, keepsStreamed: boolean = false): void {
     const { table } = this.#context
     this.#noteRefusal()
     table.markIncomplete(slot)
-    if (table.role(slot) === Role.None && !table.needsMerge(slot)) this.#streams.discard(slot)
+    if (table.role(slot) === Role.None && !table.needsMerge(slot)) this.#streams.discard(slot, keepsStreamed)
     this.#streams.decline(slot)
   }
 
@@ -151,18 +157,16 @@ export class MemoryPressure {
   /** Gives up some copies that stand in, if writes need their memory. Returns whether it did. */
   #yield(): boolean {
     const { discards, store, table } = this.#context
-    let missingBytes = store.yieldingBytes - store.roomBytes
-    if (missingBytes <= 0 || store.yieldingBytes === 0) return false
-    if (discards.isAnyPending) return true
-    // Complete copies go first. The others consist of recent writes, which they have confirmed.
-    const complete = table.inSyncSet().retainAll(this.#yielding)
+    const isShort = (): boolean => store.roomBytes < store.yieldingBytes
+    if (!isShort() || store.yieldingBytes === 0) return false
+    const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
     let entries = 0
-    for (const slot of [...complete, ...this.#yielding.removeAll(complete)]) {
-      if (missingBytes <= 0 || entries > LARGE_SLOT_ENTRIES) break
-      if (store.slotEntries(slot) === 0) continue
-      missingBytes -= store.slotBytes(slot)
-      entries += store.slotEntries(slot)
-      this.giveUp(slot)
+    for (const slot of filled.size > 0 ? filled : this.#yielding) {
+      if (!isShort() || discards.isAnyPending || entries > LARGE_SLOT_ENTRIES) break
+      this.#filled.delete(slot)
+      if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
+      entries += 1 + store.slotEntries(slot)
+      this.giveUp(slot, filled.size > 0)
     }
     this.#measure()
     return true

@@ -50,16 +50,23 @@ export class SlotStreams {
     this.differing.delete(slot)
   }
 
-  /** Removes all entries of the copy. The stream goes on. */
-  discard(slot: number): void {
+  /**
+   * Removes the entries of the copy, with `keepsStreamed` only those from before its stream began.
+   * The stream goes on.
+   */
+  discard(slot: number, keepsStreamed: boolean = false): void {
     const { discards, store, table } = this.#context
     table.markIncomplete(slot)
     table.restored.delete(slot)
-    this.markCurrent(slot)
+    if (!keepsStreamed) this.markCurrent(slot)
     if (store.slotEntries(slot) === 0) return
-    // On disk, the copy must not claim the changes that it no longer has.
-    store.log?.slotDropped(slot)
-    discards.begin(slot, () => true)
+    if (store.log !== null) {
+      // On disk, the copy must not claim the changes that it no longer has.
+      store.log.checkpoints[slot] = 0
+      store.log.writeCheckpoint(slot)
+    }
+    const keptFromMs = keepsStreamed ? (this.#streamedFromMs[slot] as number) : Number.POSITIVE_INFINITY
+    discards.begin(slot, ({ ms }) => ms < keptFromMs)
   }
 
   /** Tells the primary that the copy lacks entries, and ignores the rest of its snapshot. */

@@ -31,11 +31,12 @@ export const EXEMPTIONS = {
   'only copy': 'After further faults, or with two members, a crash undoes the writes that only this member had.',
   'two failures':
     'If a second member ends before the lost copies are replaced, writes that only these two had are lost.',
+  'no room': 'Entries can still lack a replica if the copies of a lost member do not fit',
   'power cut': 'If all members lose power, the writes of the last 2 s can be lost.',
   'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
   purged:
     'A member that returns from a partition discards the entries that a purged tombstone or an evicted entry may have replaced.',
-  evicted: 'A key that any of its copies has evicted can be missing.',
+  evicted: 'A key that its primary has evicted is missing.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
 } as const
@@ -127,6 +128,9 @@ export class Exemptions {
     const since = { fromMs: write.fromMs, toMs: seen.toMs }
     if (this.#wasFlushed(since)) return this.#use('flushed')
     if (this.#lostCopies(slot, since)) return this.#use('two failures')
+    const isSoleCopyLost = ({ atMs, soleCopies }: End): boolean =>
+      atMs <= seen.toMs && soleCopies.has(slot) && this.#hadNoRoom(slot, { fromMs: write.fromMs, toMs: atMs })
+    if (this.#timeline.ends.some(isSoleCopyLost)) return this.#use('no room')
     if (this.#mayBeDiscarded(slot, since)) return this.#use('purged')
     return this.#use(this.#timeline.isDivided(slot, seen) ? 'divided' : null)
   }
@@ -337,6 +341,7 @@ export class Exemptions {
       if (end.atMs < change.atMs || end.atMs > seen.toMs || hasCopy) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
       if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
+      if (this.#hadNoRoom(history.slot, { fromMs: change.atMs, toMs: end.atMs })) return 'no room'
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
@@ -445,6 +450,15 @@ export class Exemptions {
       if (flush.fromMs > toMs) return false
       return lateMs <= 0 || lateMs <= this.#timeline.clockDifferenceMs('stamps', { fromMs: flush.fromMs, toMs: fromMs })
     })
+  }
+
+  /** Whether a replica gave up the slot during the span, after the end of another member. */
+  #hadNoRoom(slot: number, { fromMs, toMs }: Span): boolean {
+    const timeline = this.#timeline
+    if (this.#plan.evictionPolicy.startsWith('allkeys')) return false
+    return (timeline.givenUpMs[slot] ?? []).some(
+      (atMs) => atMs >= Math.floor(fromMs) && atMs <= toMs && timeline.lackedCopies({ fromMs: atMs, toMs: atMs }),
+    )
   }
 
   /** Whether two processes ended during the span, the second one with the only copy of the slot. */

@@ -9,6 +9,7 @@
  */
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { sameTerm, type Term } from '../../../src/placement/index.ts'
+import { MemoryPressure } from '../../../src/replication/memory/memory-pressure.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Disturbance, Faults } from './faults.ts'
 
@@ -73,7 +74,17 @@ export function seconds(ms: number): string {
   return (ms / 1000).toFixed(3)
 }
 
+/** The timeline of the present run. */
+let current: Timeline | null = null
+const { giveUp } = MemoryPressure.prototype
+MemoryPressure.prototype.giveUp = function (slot, keepsStreamed) {
+  if (keepsStreamed !== true) current?.gaveUp(slot)
+  giveUp.call(this, slot, keepsStreamed)
+}
+
 export class Timeline {
+  /** By slot: when a replica gave up all its entries for lack of memory. */
+  readonly givenUpMs: number[][] = Array.from({ length: SLOT_COUNT }, () => [])
   readonly ends: End[] = []
   /** From the request to the response. Without a response, a flush does not end. */
   readonly flushes: Span[] = []
@@ -103,6 +114,7 @@ export class Timeline {
   constructor(cluster: Cluster, faults: Faults) {
     this.#cluster = cluster
     this.#faults = faults
+    current = this
     const look = (): void => {
       this.#readClocks()
       this.findDivisions()
@@ -126,6 +138,10 @@ export class Timeline {
       }
       dropped(entry, slot, evicted)
     }
+  }
+
+  gaveUp(slot: number): void {
+    this.givenUpMs[slot]?.push(this.#cluster.clock.now())
   }
 
   /** A process that has left can still write until it ends, so this is called twice for it. */
