@@ -113,11 +113,13 @@
   expr: >-
     sum by (pod) (rate(jackdaw_evictions_total{<selector>}[10m])) * 3600
     > sum by (pod) (jackdaw_entries{<selector>})
+    * sum by (pod) (jackdaw_slots{role="primary",<selector>})
+    / sum by (pod) (jackdaw_slots{role="in_sync",<selector>})
   for: 15m
   labels: { severity: info }
   annotations:
     summary: A member evicts all its entries within an hour.
-    description: "{{ $labels.pod }} evicts more entries in an hour than it stores. The cache is too small for what is written to it."
+    description: "{{ $labels.pod }} evicts more entries in an hour than it is primary of. The cache is too small for what is written to it."
 - alert: JackdawHitRatioLow
   expr: >-
     sum(rate(jackdaw_hits_total{<selector>}[15m])) / sum(rate(jackdaw_gets_total{<selector>}[15m])) < 0.5
