@@ -23,6 +23,7 @@ import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
 import { isLive, type MemberState } from '../model/member-state.ts'
+import { MIGRATION_ADVICE } from '../model/peer-protocol.ts'
 import type { Address, ExchangeTransport, PacketTransport } from '../transport/transport.ts'
 import type { MemberTime, PeerClock } from './cluster-time.ts'
 import type { Context } from './context.ts'
@@ -56,6 +57,13 @@ import { Codec, type GossipMessage, type Ping, type PushPull } from './wire/code
 import { MAX_NAME_BYTES } from './wire/record-codec.ts'
 
 export type MembershipStats = ReturnType<Swim['stats']>
+
+/** Why two members of a cluster reject each other, as the log and the readiness say it. */
+export const DISAGREEMENTS = {
+  keys: 'another member has no member key, or other ones',
+  sharding: 'another member has another value of unshardedDatabases',
+  protocol: `another member runs an incompatible release of Jackdaw: ${MIGRATION_ADVICE}`,
+} as const
 
 export interface SwimParts {
   readonly clock: Clock
@@ -97,7 +105,8 @@ export class Swim {
   readonly #left: (() => void)[] = []
   #packetsReceivedTotal = 0
   #packetsRefusedTotal = 0
-  #shardingDifferedMs = Number.NEGATIVE_INFINITY
+  /** When a message was last rejected for each of these reasons. */
+  readonly #differedMs = { sharding: Number.NEGATIVE_INFINITY, protocol: Number.NEGATIVE_INFINITY }
 
   /** Throws a `RangeError` if the name, the generation or the meta does not fit into a record. */
   constructor(parts: SwimParts) {
@@ -134,9 +143,10 @@ export class Swim {
   }
 
   /** Why this member and another one of its cluster have rejected each other in the last 15 s. */
-  get disagreement(): 'keys' | 'sharding' | null {
+  get disagreement(): keyof typeof DISAGREEMENTS | null {
     if (this.#parts.keysDiffer?.() === true) return 'keys'
-    return this.#context.clock.now() - this.#shardingDifferedMs < DISAGREEMENT_MS ? 'sharding' : null
+    if (this.#differs('protocol')) return 'protocol'
+    return this.#differs('sharding') ? 'sharding' : null
   }
 
   /** Starts probes and gossip, and joins through the seeds. */
@@ -412,9 +422,13 @@ export class Swim {
     this.#packetsRefusedTotal++
     const { clock, logger } = this.#context
     logger.debug({ reason, from }, 'gossip message rejected')
-    if (reason !== 'sharding') return
-    if (this.disagreement === null) logger.error({ from }, 'another member has another value of unshardedDatabases')
-    this.#shardingDifferedMs = clock.now()
+    if (reason !== 'sharding' && reason !== 'protocol') return
+    if (!this.#differs(reason)) logger.error({ from }, DISAGREEMENTS[reason])
+    this.#differedMs[reason] = clock.now()
+  }
+
+  #differs(reason: 'sharding' | 'protocol'): boolean {
+    return this.#context.clock.now() - this.#differedMs[reason] < DISAGREEMENT_MS
   }
 
   // Probes.
@@ -463,11 +477,13 @@ export class Swim {
   }
 
   #announceToSeeds(): void {
-    const { clock } = this.#context
+    const { clock, list } = this.#context
     const isMet = (address: Address, name: string | undefined): boolean => this.#isMet(address, name)
     for (const seed of this.#seeds.takeDue(clock.now(), MAX_ANNOUNCEMENTS - this.#announcements, isMet)) {
       this.#announcements++
-      this.#exchanger.pushPull(seed, (name) => {
+      this.#exchanger.pushPull(seed, (name, isPortClosed) => {
+        const isKnown = list.all().some(({ address }) => address === seed)
+        if (name === undefined && !isPortClosed && !isKnown) this.#exchanger.checkVersion(seed)
         this.#announcements--
         this.#seeds.tried(seed, name, this.joined, clock.now())
       })

@@ -2,9 +2,13 @@
  * Supported versions of the protocol between members. They are part of every gossip packet, of the
  * handshake of every stream, and of every snapshot. Two members can communicate if their ranges
  * overlap. Fields may be appended within a version, and members ignore unknown fields.
+ * Version 1 is that of Jackdaw 0.1.0.
  */
-export const PROTOCOL_MIN = 1
-export const PROTOCOL_MAX = 1
+export const PROTOCOL_MIN = 2
+export const PROTOCOL_MAX = 2
+
+/** The end of each message about a member or a data directory with an unsupported format. */
+export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/guides/backup.md)'
 
 /**
  * The highest feature level that this build supports. Members use the features of a level once all

@@ -22,7 +22,14 @@ import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { TimeStats } from '../membership/cluster-time.ts'
-import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from '../membership/index.ts'
+import {
+  DISAGREEMENTS,
+  type Member,
+  type MembershipEvents,
+  type MembershipStats,
+  type OwnIdentity,
+  type Swim,
+} from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
 import { type Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import { HybridClock } from '../model/hybrid-clock.ts'
@@ -312,8 +319,7 @@ export class Node {
   #notReadyReason(): string {
     if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
     const { disagreement } = this.#membership
-    if (disagreement === 'keys') return 'another member has no member key, or other ones'
-    if (disagreement === 'sharding') return 'another member has another value of unshardedDatabases'
+    if (disagreement !== null) return DISAGREEMENTS[disagreement]
     if (!this.#clockSync.settled) return 'waiting for the clock of another member'
     const { unownedSlots, inSyncSlots } = this.#replication.stats()
     return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`

@@ -27,6 +27,7 @@ import { encodeDelta } from '../model/delta-codec.ts'
 import type { Entry } from '../model/entry.ts'
 import { encodeEntry } from '../model/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
+import { MIGRATION_ADVICE } from '../model/peer-protocol.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { encodeTagRules, type TagRule } from '../model/tags.ts'
 
@@ -42,7 +43,7 @@ export const RECORD_MEMORY_LIMIT = 9
 export const RECORD_CHECKPOINT = 10
 
 const MAGIC = 'JDKDATA'
-const VERSION = 4
+const VERSION = 5
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 16
@@ -75,7 +76,10 @@ export function readFileHeader(reader: ByteReader, file: string): Owner | null {
     const version = reader.u8()
     if (version !== VERSION) {
       const release = version > VERSION ? 'a later' : 'an earlier'
-      throw new Error(`${file} was written by ${release} release of Jackdaw (format ${version}, not ${VERSION})`)
+      throw new Error(
+        `${file} was written by ${release} release of Jackdaw (format ${version}, not ${VERSION}): ` +
+          `start that release again, and ${MIGRATION_ADVICE}`,
+      )
     }
     return { clusterId: reader.text(), name: reader.text(), unshardedDatabases: reader.u16() }
   } catch (error) {

@@ -295,16 +295,25 @@ test('while the same keys are overwritten, the files have at most three times th
   assert.ok(most < 3 * keys * value.length * 1.01, `${most} bytes`)
 })
 
-test('files of a later format are refused, and stay as they are', async () => {
-  const clock = new FakeClock()
-  const { disk } = await Process.start(clock, new FakeDisk(clock))
-  clock.advance(1000)
-  disk.files.get('snapshot-1')?.bytes.writeUInt8(5, 'JDKDATA'.length)
-  const later = new FakeDisk(clock, disk.files)
-  const refusal = await Process.start(clock, later).catch((error: Error) => error.message)
-  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 5, not 4)')
-  assert.equal([[...later.files.keys()], later.usedBytes], [[...disk.files.keys()], disk.usedBytes])
-})
+for (const [format, release] of [
+  [4, 'an earlier'],
+  [6, 'a later'],
+] as const) {
+  test(`files of ${release} format are refused with advice, and stay as they are`, async () => {
+    const clock = new FakeClock()
+    const { disk } = await Process.start(clock, new FakeDisk(clock))
+    clock.advance(1000)
+    disk.files.get('snapshot-1')?.bytes.writeUInt8(format, 'JDKDATA'.length)
+    const other = new FakeDisk(clock, disk.files)
+    const refusal = await Process.start(clock, other).catch((error: Error) => error.message)
+    assert.is(
+      refusal,
+      `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 5): ` +
+        'start that release again, and move the entries with backup and restore (docs/guides/backup.md)',
+    )
+    assert.equal([[...other.files.keys()], other.usedBytes], [[...disk.files.keys()], disk.usedBytes])
+  })
+}
 
 test('data of another member is refused', async () => {
   const clock = new FakeClock()

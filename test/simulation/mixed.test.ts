@@ -8,7 +8,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
+import { FEATURE_LEVEL, PROTOCOL_MAX } from '../../src/model/peer-protocol.ts'
 import { type Cluster, cluster, get, set } from '../support/cluster.ts'
 import { Workload } from '../support/workload.ts'
 import { otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
@@ -21,7 +21,11 @@ const NEXT: readonly Rewrite[] = [
     find: `FEATURE_LEVEL = ${FEATURE_LEVEL}`,
     replace: `FEATURE_LEVEL = ${NEXT_LEVEL}`,
   },
-  { file: 'model/peer-protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
+  {
+    file: 'model/peer-protocol.ts',
+    find: `PROTOCOL_MAX = ${PROTOCOL_MAX}`,
+    replace: `PROTOCOL_MAX = ${PROTOCOL_MAX + 1}`,
+  },
   // A new field in the metadata of a member, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',

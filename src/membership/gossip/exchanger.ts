@@ -4,6 +4,10 @@
  * In a push/pull, both sides send all their records. The response is sent after merging, because
  * two members with different records would not agree otherwise. Exchanges of an unknown type, which
  * later versions may add, get no response.
+ *
+ * A member of another protocol version ignores a push/pull, so it looks like an unreachable one. A
+ * version check tells the two apart: a starting member may serve without an unreachable member, but
+ * not beside one that it cannot join.
  */
 import { type Address, RefusedError } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
@@ -50,12 +54,21 @@ export class Exchanger {
 
   /**
    * Exchanges all records with a member. `done` gets the name of the member that responded, or
-   * undefined.
+   * undefined. `isPortClosed`: nothing listens at the address.
    */
-  pushPull(to: Address, done: (name: string | undefined) => void): void {
-    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (response) => {
+  pushPull(to: Address, done: (name: string | undefined, isPortClosed: boolean) => void): void {
+    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (response, error) => {
       if (response?.type === 'push-pull') this.#merge(response)
-      done(response?.type === 'push-pull' ? response.source.name : undefined)
+      done(response?.type === 'push-pull' ? response.source.name : undefined, error instanceof RefusedError)
+    })
+  }
+
+  /** Asks for the protocol versions at an address. A response with other versions is refused. */
+  checkVersion(to: Address): void {
+    const { codec, exchanges, own, turn } = this.#context
+    const check = codec.encodeVersionCheck({ type: 'ping', sequence: 0, target: own.record, source: own.record })
+    exchanges.exchange(to, check, EXCHANGE_TIMEOUT_MS, (_error, response) => {
+      if (response !== null) turn(() => this.#decode(response, to))
     })
   }
 

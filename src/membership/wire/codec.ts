@@ -8,7 +8,7 @@
  * The cluster is the start of the SHA-256 of its id. Pod addresses are reused, and a packet that
  * reaches another cluster must not introduce members there. Its last 16 bits are inverted for the
  * databases that are not sharded, because members must agree on the slots of keys. Senders without
- * a common protocol version are rejected.
+ * a common protocol version are rejected. The head and the ping are the same in all versions.
  *
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.
@@ -62,6 +62,7 @@ const MAX_EXCHANGE_BYTES = 4 * 1024 * 1024
 const EXCHANGE_OVERHEAD_BYTES = 256
 
 const MAGIC = 0x4a44
+const HIGHEST_VERSION = 255
 const CLUSTER_BYTES = 8
 const SHARDING_AT = CLUSTER_BYTES - 2
 /** Head and count of a packet. The rest of `maxPacketBytes` is for messages. */
@@ -149,6 +150,11 @@ export class Codec {
     return this.#head().u8(MessageType[message.type]).block(body).toBuffer()
   }
 
+  /** A ping that claims all protocol versions. The head of its response has the peer's versions. */
+  encodeVersionCheck(ping: Ping): Buffer {
+    return this.#head(0, HIGHEST_VERSION).u8(MessageType.ping).block(encodeBody(ping)).toBuffer()
+  }
+
   /** The value is null for an exchange of an unknown type. */
   decodeExchange(message: Buffer): Decoded<ExchangeMessage | null> {
     return this.#decode(message, (reader) => {
@@ -158,8 +164,8 @@ export class Codec {
     })
   }
 
-  #head(): ByteWriter {
-    return new ByteWriter().u16(MAGIC).raw(this.#cluster).u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u8(PROTOCOL_MAX)
+  #head(min: number = PROTOCOL_MIN, max: number = PROTOCOL_MAX): ByteWriter {
+    return new ByteWriter().u16(MAGIC).raw(this.#cluster).u8(min).u8(max).u8(PROTOCOL_MAX)
   }
 
   #decode<T>(bytes: Buffer, decodeRest: (reader: ByteReader) => T): Decoded<T> {
