@@ -142,21 +142,18 @@ export async function inNamespace(settings: Settings, namespace: string, event: 
   }
 }
 
-/**
- * Installs a release in its own namespace, runs `event`, and removes both. The default image is the
- * tested one.
- */
+/** Installs a release in its own namespace, runs `event`, and removes both. */
 export async function withRelease(
   context: Context,
   namespace: string,
-  options: { readonly image?: string; readonly values?: readonly string[]; readonly file?: string },
+  options: { readonly values?: readonly string[]; readonly file?: string },
   event: (release: Release) => Promise<void>,
 ): Promise<void> {
   const { settings } = context
   await inNamespace(settings, namespace, async () => {
     const release = new Release(settings, namespace)
     try {
-      await release.install(options.image ?? settings.image, options.values ?? [], options.file)
+      await release.install(settings.image, options.values ?? [], options.file)
       await release.reachable()
       await event(release)
     } finally {

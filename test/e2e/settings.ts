@@ -28,8 +28,6 @@ export interface Settings {
    * the scenarios do not run.
    */
   readonly node: string | null
-  /** The image from which the upgrade starts. Default: the tested one. */
-  readonly releasedImage: string
   /**
    * The tested image with the next feature level, which must be on the nodes. `null`: the upgrade
    * to it is not tested.
@@ -59,9 +57,8 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
   const text = (name: string) => env[name]?.trim() || null
   const ingressUrl = text('E2E_INGRESS_URL') ?? 'http://localhost:8080/'
   const full = args.includes('--full')
-  const image = text('E2E_IMAGE') ?? 'jackdaw:dev'
   return {
-    image,
+    image: text('E2E_IMAGE') ?? 'jackdaw:dev',
     ingressUrl,
     loadUrl: text('E2E_CLIENT_URL') ?? ingressUrl,
     loadPrefix: text('E2E_CLIENT') ?? '',
@@ -69,7 +66,6 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     api: text('E2E_API'),
     apiAwaySeconds: Number(text('E2E_API_AWAY_SECONDS') ?? 300),
     node: text('E2E_NODE'),
-    releasedImage: text('E2E_RELEASED_IMAGE') ?? image,
     nextImage: text('E2E_NEXT_IMAGE'),
     definitions: text('E2E_DEFINITIONS'),
     storageClass: text('E2E_STORAGE_CLASS'),

@@ -49,7 +49,10 @@ export const upgradedValues: Scenario = {
   },
 }
 
-/** The guarantees of docs/decisions/0025-feature-level.md. */
+/**
+ * The guarantees of docs/decisions/0025-feature-level.md, from this build to the same build with
+ * the next feature level.
+ */
 export const upgradedVersion: Scenario = {
   name: 'helm upgrade raises the feature level after the last pod, can be rolled back until then, and fails no request',
   timeoutMs: 700_000,
@@ -58,17 +61,15 @@ export const upgradedVersion: Scenario = {
     const { settings, note } = context
     if (settings.nextImage === null) return
     const next = imageTag(settings.nextImage)
-    await withRelease(context, NAMESPACE, { image: settings.releasedImage }, async (release) => {
+    await withRelease(context, NAMESPACE, {}, async (release) => {
       const { kube, client } = release
       await writeKeys(client)
-      const releasedLevel = metricOf(await kube.metrics(`${kube.name}-0`), 'jackdaw_feature_level')
-      if (releasedLevel === null) throw new Error('the release reports no feature level')
       const options = { maxKeys: 2_000, listed: null, host: release.host }
       const checked = await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, other version', release.host), async () => {
           await release.upgrade([...next, 'updatePartition=1'])
           await kube.settled(WITHIN_MS / 1000)
-          await requireSteady('the level stays while one pod is not updated', () => allUse(kube, releasedLevel))
+          await requireSteady('the level stays while one pod is not updated', () => allUse(kube, FEATURE_LEVEL))
           await release.rollback()
           note('keys checked after the rollback', await requireKeys(client, 'after the rollback'))
 
