@@ -1,6 +1,7 @@
 /** The commands `export` and `import`, also called `backup` and `restore`. */
 import type { JackdawClient } from '../client/index.ts'
 import { readEntries } from './dump-entries.ts'
+import { Evictions } from './evictions.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { dumpLines, openExport } from './export.ts'
 import { isFolder, openFile, writeToFolder, writeWhole } from './export-files.ts'
@@ -79,6 +80,7 @@ async function importAll({ client, openClient, terminal, json, operands }: Sessi
     clients.set(database, known)
     return known
   }
+  const evictions = await Evictions.start(client)
   const progress = startProgress(terminal, source?.bytes ?? null, source === null ? 'entries' : 'bytes')
   try {
     const entries = readEntries(source?.file ?? (terminal.input as AsyncIterable<Buffer>), losses.report)
@@ -88,11 +90,15 @@ async function importAll({ client, openClient, terminal, json, operands }: Sessi
     progress.stop()
     // Also printed after a failure, so that the user knows how many entries were stored.
     const { imported, asText, expired } = counts
+    const loss = imported === 0 ? null : await evictions?.settle()
+    if (loss) losses.report(loss)
+    const evicted = evictions?.count ?? 0
     if (json) {
       await terminal.writeJson({
         imported,
         ...(asText === 0 ? {} : { asText }),
         ...(expired === 0 ? {} : { expired }),
+        ...(evicted === 0 ? {} : { evicted }),
         ...losses.field,
       })
     } else {

@@ -3,10 +3,11 @@
  * themselves, on every port of the RESP server.
  */
 import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
+import { onAllMembers } from '../../execute/member-commands.ts'
 import { NOT_AN_INTEGER, ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
-import type { Call, CommandFlag, CommandRow, SessionCommand } from '../command.ts'
+import type { Call, CommandFlag, CommandRow, MemberPart, SessionCommand } from '../command.ts'
 import { COPIES, INFO, NODES, nodeId, OWNERS, type RenderedReply, SHARDS, SLOTS } from './cluster-replies.ts'
 
 const PLAIN: readonly CommandFlag[] = ['loading', 'stale']
@@ -25,6 +26,8 @@ const HELP = [
   '    Return the zone of each member, and the slots that it has a copy of.',
   'COUNTKEYSINSLOT <slot>',
   '    Return the number of keys in <slot> that this member stores.',
+  'EVICTIONS',
+  '    Return the run ID of each member, and the number of entries that it has evicted.',
   'GETKEYSINSLOT <slot> <count>',
   '    Return up to <count> of these keys, at most 10000.',
   'INFO',
@@ -49,6 +52,22 @@ const row = directRows('cluster', (name, flags) =>
   flags === FAST || name === 'MYID' || name === 'COUNTKEYSINSLOT' ? 'O(1)' : 'O(N) with N slots or keys.',
 )
 
+/** The run ID of this member and its evictions, separated by a space. */
+const evictionsHere: MemberPart = (_args, server) => {
+  const info = new Map(server.info().flatMap(({ fields }) => fields))
+  return `${info.get('run_id')} ${info.get('evicted_keys') ?? 0}`
+}
+
+const evictions = onAllMembers(evictionsHere, (reply, parts) => {
+  reply.array(parts.length)
+  for (const part of parts) {
+    const [runId = '', count = 0] = part.split(' ')
+    reply.array(2)
+    reply.text(runId)
+    reply.integer(Number(count))
+  }
+})
+
 export const CLUSTER_COMMANDS: readonly CommandRow[] = [
   containerRow('CLUSTER', 'cluster', '3.0.0', 'Container for cluster commands.', [
     row('SLOTS', 2, PLAIN, 'Returns the slot ranges with their primaries.', '', '3.0.0', rendered(SLOTS)),
@@ -66,6 +85,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       rendered(INFO),
     ),
     row('REPORT', -2, PLAIN, 'Returns the same JSON as `GET /cluster`.', '[RANGES]', '0.1.0', report),
+    row('EVICTIONS', 2, PLAIN, 'Returns the number of entries that each member has evicted.', '', '0.2.0', evictions),
     row('MYID', 2, PLAIN, 'Returns the ID of this member: the SHA-1 of its name.', '', '3.0.0', ({ cache, reply }) =>
       reply.text(nodeId(cache.topology.self)),
     ),
