@@ -47,11 +47,15 @@ export class Processes {
   }
 
   async startAll(): Promise<void> {
-    const ports = await freePorts(this.#names.length * PORTS_EACH)
-    for (const [i, name] of this.#names.entries())
-      this.#ports.set(name, ports.slice(i * PORTS_EACH, (i + 1) * PORTS_EACH))
+    await this.assignPorts(this.#names)
     for (const name of this.#names) this.start(name)
     for (const name of this.#names) await this.ready(name)
+  }
+
+  /** Allows `start` for these names. Only the names of the constructor are seeds. */
+  async assignPorts(names: readonly string[]): Promise<void> {
+    const ports = await freePorts(names.length * PORTS_EACH)
+    for (const [i, name] of names.entries()) this.#ports.set(name, ports.slice(i * PORTS_EACH, (i + 1) * PORTS_EACH))
   }
 
   /** Starts a new process for a name, on the same ports. */
