@@ -35,7 +35,11 @@ export class IngressClient {
   }
 
   set(pairs: Readonly<Record<string, unknown>>): Promise<Answer> {
-    return this.#send('POST', 'set', JSON.stringify(pairs))
+    return this.post('set', pairs)
+  }
+
+  post(path: string, body: unknown): Promise<Answer> {
+    return this.#send('POST', path, JSON.stringify(body))
   }
 
   close(): void {

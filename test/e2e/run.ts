@@ -18,6 +18,7 @@ import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
 import { documentedCommands } from './scenarios/documentation.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
+import { rolledWhenFull } from './scenarios/full-roll.ts'
 import { grpcServed } from './scenarios/grpc.ts'
 import { applied, installedByHelm } from './scenarios/install.ts'
 import { keysWritten } from './scenarios/keys.ts'
@@ -52,6 +53,7 @@ const SCENARIOS: readonly Scenario[] = [
   keysRotated,
   secured,
   memoryFilled,
+  rolledWhenFull,
   rolledWithReplicaReads,
   rolledOnTheList,
   keysWritten,
