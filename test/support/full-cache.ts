@@ -41,7 +41,12 @@ export class FullCache {
   /** Writes more than fits into three members. Throws unless they have evicted keys. */
   async fill(): Promise<void> {
     await this.#request('set', pairsOf(HOT_KEYS))
-    await this.#writeKeys(1.5 * CAPACITY_KEYS)
+    while (this.written < 1.5 * CAPACITY_KEYS) {
+      await this.#step()
+      // The policy has to learn first that these keys are hot.
+      if (this.#missedHotKeys.size > 0) await this.#request('set', pairsOf([...this.#missedHotKeys]))
+      this.#missedHotKeys.clear()
+    }
     const { length } = await this.#restingKeys()
     if (length >= this.written - this.#deleted.size) throw new Error(`none of ${this.written} keys was evicted`)
     await this.#check('while the cache was filled', [])
@@ -65,7 +70,7 @@ export class FullCache {
     const written = this.written - before
     // Deleted keys that have returned would be evicted by the next writes.
     await this.#check('under writes', [])
-    await this.#writeKeys(CAPACITY_KEYS)
+    for (let left = CAPACITY_KEYS; left > 0; left -= BATCH) await this.#step()
     await this.#check('under later writes', [])
     return written
   }
@@ -73,10 +78,6 @@ export class FullCache {
   /** Runs `event` under writes, deletions and reads. The caller judges `failures`. */
   writeDuring(event: () => Promise<void>): Promise<void> {
     return repeatDuring(event, () => this.#step())
-  }
-
-  async #writeKeys(count: number): Promise<void> {
-    for (let left = count; left > 0; left -= BATCH) await this.#step()
   }
 
   /** Deletes before it writes, so that the cache is full afterwards. */
