@@ -84,7 +84,9 @@ test('--ack is sent before the first write, and only if it is given', () =>
     assert.is((await cli('delete k --ack replica')).code, 0)
     assert.is((await cli('set k v')).code, 0)
     assert.equal(
-      server.heard.filter((line) => !line.includes('PING')).map((line) => line.slice(line.indexOf(' ') + 1)),
+      server.heard
+        .map((line) => line.slice(line.indexOf(' ') + 1))
+        .filter((line) => !/^(PING|INFO|CLUSTER)/.test(line)),
       ['CLIENT ACK all', 'SET k v', 'CLIENT ACK replica', 'DEL k', 'SET k v'],
     )
     assert.is((await cli('set k v --ack some')).code, 2)
