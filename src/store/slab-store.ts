@@ -393,7 +393,7 @@ export class SlabStore implements Store {
   }
 
   get yieldingBytes(): number {
-    return this.#evictor.yieldingUnits * UNIT_BYTES
+    return this.#eviction.scope === 'all' ? 0 : this.#evictor.yieldingUnits * UNIT_BYTES
   }
 
   set yieldingBytes(bytes: number) {
@@ -731,7 +731,7 @@ export class SlabStore implements Store {
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
     const units = records.unitsFor(entry)
-    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(units) : this.#blockFor(units, entry)
+    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(units) : this.#blockFor(units, entry, slot)
     if (block === 0) return false
     const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
@@ -774,7 +774,7 @@ export class SlabStore implements Store {
    * The block that replaces the pinned one, which shares its segment: the same or another one. 0 if
    * there is not enough memory. Only the growth must be free: the reserve has room for both.
    */
-  #blockFor(units: number, entry: Entry): number {
+  #blockFor(units: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
     const evictor = this.#evictor
     const oldUnits = arena.sizeOf(evictor.pinned)
@@ -785,9 +785,7 @@ export class SlabStore implements Store {
       if (!(isLarger ? evictor.makeRoom(units, oldUnits) : evictor.makeRoomInReserve(units - oldUnits))) return 0
     }
     const old = evictor.pinned
-    // A block can only be extended in place if its entry is not in any sum that depends on its
-    // size.
-    return !records.isTemporary(old) && arena.grow(old, units) ? old : evictor.allocate(units)
+    return this.#indexes.grow(old, slot, units) ? old : evictor.allocate(units)
   }
 
   /**

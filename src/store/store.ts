@@ -212,7 +212,10 @@ export interface Store {
   /** The slots that the store evicts from. The set may change later. Default: all. */
   ownSlots: SlotSet
 
-  /** The memory of copies that their owner gives up if writes need it. Counts as evictable. */
+  /**
+   * The memory of copies that this member gives up if writes need it. Counts as evictable. Reads as
+   * 0 if the policy may evict all entries.
+   */
   yieldingBytes: number
 
   /** The part of the limit that entries and their indexes can use. */

@@ -260,6 +260,14 @@ export class Indexes {
     return true
   }
 
+  /** Extends the block of an entry in place. Returns false if no free block follows. */
+  grow(address: number, slot: number, units: number): boolean {
+    const oldUnits = this.arena.sizeOf(address)
+    if (!this.arena.grow(address, units)) return false
+    this.#countUnits(slot, this.#wheelOf(address), this.arena.sizeOf(address) - oldUnits)
+    return true
+  }
+
   /** Removes an entry from all indexes, and returns its hash. The caller frees its block. */
   remove(address: number): number {
     const slot = this.slotOfEntry(address)

@@ -233,6 +233,7 @@ export class DataWatch {
   #beforeDrop(instance: Instance, slot: number): void {
     // A replica that was in sync a moment ago may have crashed since.
     if (this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
+    const nowMs = this.#cluster.clock.now()
     const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
     // A replica without any room gives up a copy that nobody has replaced, but never the last one.
     const most = this.#plan.full ? 1 : this.#plan.replicas + 1
@@ -246,6 +247,8 @@ export class DataWatch {
       )
       if (copies >= wanted || (copies > 0 && isPending) || this.#mayBeForgotten(entry)) continue
       if (copies === 0 && this.#isOfCrashedMinority(instance, entry)) continue
+      // A full owner leaves out the entries of a merge that its evicted writes may have replaced.
+      if (copies === 0 && this.#plan.full && this.#timeline.isDivided(slot, { fromMs: 0, toMs: nowMs })) continue
       this.#verdict.broken(
         'copies are replaced first',
         `${instance.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
