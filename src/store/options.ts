@@ -42,6 +42,11 @@ export const EVICTION_SAMPLES = 8
  * Lower: fewer misses with stable traffic, but more than with LRU when the working set moves.
  */
 export const AGE_EXPONENT = 0.7
+/**
+ * After an access, hit density spares an entry until this part of the entries has been evicted.
+ * Higher: closer to LRU, with more misses. Lower: more keys are evicted before their first read.
+ */
+export const GRACE_SHARE = 0.28
 /** Accesses that are closer than this part of the age of the last victims are one use. */
 export const BURST_SHARE = 0.05
 /** The part of the memory limit for the reuses of evicted keys, at two bytes each. */

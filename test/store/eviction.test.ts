@@ -13,11 +13,13 @@ const START_MS = 1_800_000_000_000
 const VALUE = Buffer.alloc(2000)
 const READS = 60_000
 
-/** A store that is used as a look-aside cache, with one read in 10 ms. */
+/** A store that is used as a look-aside cache, by default with one read in 10 ms. */
 class Cache {
   readonly store: Store
   nowMs = START_MS
   ttlMs = 0
+  readMs = 10
+  value = VALUE
 
   constructor(evictionPolicy: EvictionPolicy, mib: number = 4) {
     this.store = createStore({ maxMemoryBytes: mib * MIB, evictionPolicy, tombstoneMs: 1000 }, new SeededRandom(1))
@@ -25,12 +27,12 @@ class Cache {
 
   get(name: string | number): boolean {
     const key = Buffer.from(String(name))
-    this.nowMs += 10
+    this.nowMs += this.readMs
     return this.store.get(key, 0, key.length, this.nowMs, new Entry())
   }
 
   set(name: string | number, tombstone: boolean = false): Entry {
-    const entry = new Entry().setKey(Buffer.from(String(name))).setValue(tombstone ? Buffer.alloc(0) : VALUE)
+    const entry = new Entry().setKey(Buffer.from(String(name))).setValue(tombstone ? Buffer.alloc(0) : this.value)
     entry.setVersion(++this.nowMs, 0, 'a')
     entry.expiresAtMs = this.ttlMs === 0 || tombstone ? 0 : this.nowMs + this.ttlMs
     entry.tombstone = tombstone
@@ -79,6 +81,54 @@ test('hit density follows a working set that moves', () => {
   const jumps = againstLru((i, random) => 1200 * Math.floor(i / 12_000) + randomBelow(random, 1200))
   const slides = againstLru((i, random) => Math.floor(i / 10) + randomBelow(random, 1200))
   assert.ok(Math.max(jumps, slides) < 1.01, `${jumps}, ${slides}`)
+})
+
+/**
+ * The share of new keys that are gone when a quarter of the store has been replaced. Most reads go
+ * to a working set, and the others to keys that never return. `onWritten` may change the traffic.
+ */
+function lostNewKeys(cache: Cache, onWritten: () => void = () => {}): number {
+  const { store } = cache
+  const random = new SeededRandom(3)
+  let next = 0
+  while (store.stats().evictedTotal === 0) cache.set(`once-${next++}`)
+  const { entries } = store.stats()
+  const replace = (share: number): void => {
+    for (const end = next + share * entries; next < end; ) {
+      const key = random.next() < 0.7 ? randomBelow(random, Math.floor(0.65 * entries)) : `other-${random.next()}`
+      if (cache.get(key)) continue
+      cache.set(key)
+      next++
+    }
+  }
+  replace(2)
+  const locks = 400
+  let lost = 0
+  for (let written = 0; written < locks; written += 50) {
+    const batch = Array.from({ length: 50 }, (_, i) => `lock-${written + i}`)
+    for (const lock of batch) cache.set(lock)
+    onWritten()
+    replace(0.25 - batch.length / entries)
+    lost += batch.filter((lock) => !cache.get(lock)).length
+  }
+  return lost / locks
+}
+
+// LRU loses up to 5 % here, because it also chooses among a few random entries.
+test('a new key stays while a quarter of the store is replaced, at any speed and size', () => {
+  const lost = [
+    lostNewKeys(new Cache('allkeys-lhd')),
+    lostNewKeys(Object.assign(new Cache('allkeys-lhd'), { readMs: 0 })),
+    lostNewKeys(Object.assign(new Cache('allkeys-lhd'), { readMs: 10_000 })),
+    lostNewKeys(Object.assign(new Cache('allkeys-lhd'), { value: Buffer.alloc(300) })),
+  ]
+  assert.ok(Math.max(...lost) < 0.07, `${lost}`)
+})
+
+test('a new key also stays if the traffic slows down after its write', () => {
+  const cache = new Cache('allkeys-lhd')
+  const lost = lostNewKeys(cache, () => (cache.readMs *= 3))
+  assert.ok(lost < 0.07, `${lost}`)
 })
 
 test('a key that returns after its eviction keeps its reuses', () => {

@@ -11,8 +11,13 @@
  * - `lru`: the entry with the oldest access.
  * - `ttl`: the entry that expires first.
  *
+ * Hit density cannot tell a lock from the many new keys that are never read. So each access starts
+ * a grace period, which lasts until `GRACE_SHARE` of the entries has been evicted. Entries in their
+ * grace period rank below all others, and in the order of LRU among themselves.
+ *
  * The order is approximate: of a few random entries, the most evictable one is removed.
  */
+import { GRACE_SHARE } from '../options.ts'
 import type { EvictionPolicy } from '../store.ts'
 import { GhostTable } from './ghost-table.ts'
 import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
@@ -22,6 +27,10 @@ export type EvictionScope = 'all' | 'volatile' | 'none'
 
 /** The unit of the last access. Its 30 bits are right for an entry that is idle for 49 days. */
 const ACCESS_MS = 8
+/** The grace period moves on in this many steps. It is up to one step longer than its share. */
+const GRACE_STEPS = 8
+/** Scales an age to a rank below all ranks by hit density. */
+const GRACE_RANK = 2 ** -80
 
 export class EvictionRanking {
   readonly #density = new HitDensity()
@@ -30,6 +39,9 @@ export class EvictionRanking {
   #order: 'density' | 'lru' | 'ttl' = 'lru'
   /** Until the first eviction, the ghost table is not read, and has no pages of memory. */
   hasGhosts = false
+  /** The times of the last steps, the oldest first. Later accesses are in their grace period. */
+  readonly #stepsMs = new Float64Array(GRACE_STEPS + 1).fill(Number.NEGATIVE_INFINITY)
+  #victimsInStep = 0
 
   constructor(policy: EvictionPolicy, ghostBytes: number) {
     this.#ghosts = new GhostTable(ghostBytes)
@@ -59,6 +71,10 @@ export class EvictionRanking {
       this.#density.onSample(reusesOf(mark), age(mark, nowMs))
     }
     this.#density.onVictim(age(victim, nowMs), entries)
+    if (++this.#victimsInStep < (GRACE_SHARE * entries) / GRACE_STEPS) return
+    this.#victimsInStep = 0
+    this.#stepsMs.copyWithin(0, 1)
+    this.#stepsMs[GRACE_STEPS] = nowMs
   }
 
   onEvicted(hash: number, mark: number): void {
@@ -69,8 +85,15 @@ export class EvictionRanking {
 
   /** A higher rank is evicted sooner. */
   evictionRank(mark: number, expiresAtMs: number, nowMs: number): number {
-    if (this.#order === 'density') return this.#density.rank(reusesOf(mark), age(mark, nowMs))
+    if (this.#order === 'density') return this.#densityRank(mark, nowMs)
     return this.#order === 'ttl' ? -expiresAtMs : age(mark, nowMs)
+  }
+
+  #densityRank(mark: number, nowMs: number): number {
+    const idle = Math.max(0, age(mark, nowMs))
+    // The access may be up to one unit more recent than its age says.
+    const hasGrace = nowMs - (idle - 1) * ACCESS_MS > (this.#stepsMs[0] as number)
+    return hasGrace ? (idle + 1) * GRACE_RANK : this.#density.rank(reusesOf(mark), idle)
   }
 
   /**
