@@ -41,7 +41,7 @@ export const EVICTION_SAMPLES = 8
  * The rank of an entry is its age to this power, divided by its hit density. Higher: closer to LRU.
  * Lower: fewer misses with stable traffic, but more than with LRU when the working set moves.
  */
-export const AGE_EXPONENT = 0.7
+export const AGE_EXPONENT = 0.3
 /**
  * After an access, hit density spares an entry until this part of the entries has been evicted.
  * Higher: closer to LRU, with more misses. Lower: more keys are evicted before their first read.

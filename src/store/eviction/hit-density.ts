@@ -42,12 +42,12 @@ export class HitDensity {
     ;(this.#samples[cellOf(reuses, age)] as number)++
   }
 
-  /** The counts lose half of their weight while a quarter of the `entries` are replaced. */
+  /** The counts lose half of their weight while all `entries` are replaced once. */
   onVictim(age: number, entries: number): void {
     this.#victimAge += (Math.max(1, age) - this.#victimAge) / 64
     if (++this.#victims < VICTIMS_PER_UPDATE) return
     this.#victims = 0
-    const decay = 0.5 ** ((4 * VICTIMS_PER_UPDATE) / entries)
+    const decay = 0.5 ** (VICTIMS_PER_UPDATE / entries)
     for (let cell = 0; cell < CELLS; cell++) {
       this.#ranks[cell] = (AGE_WEIGHTS[cell % AGES] as number) / (this.#bestDensityFrom(cell) + MIN_DENSITY)
       ;(this.#hits[cell] as number) *= decay
