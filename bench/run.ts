@@ -5,10 +5,11 @@
  *
  * `--rounds N` sets the number of rounds (5), except for the programs of `programs.ts`.
  * `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, members, large, misses, hostile,
+ * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
  * latency, cluster, failover, stop, patience, unsharded, collections, invalidation, near, console,
  * scale, deployments, kubernetes and scenarios.
- * `--traces FOLDER` has further traces for `misses`. `--report FILE` is the input of the last two.
+ * `--report FILE` is the input of the last two.
+ * `--traces FOLDER` has further traces for `misses` and `full`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -36,6 +37,7 @@ import {
   whyUnsuitable,
 } from './machine.ts'
 import { measureMemory } from './memory.ts'
+import { measureFullMembers } from './misses/full-members.ts'
 import { measureMisses } from './misses/index.ts'
 import { measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
@@ -122,6 +124,8 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return has('valkey-server') && has('memcached') && has('faketime') ? measureMisses(plan, options.traces) : null
   },
 
+  full: (plan) => measureFullMembers(plan, options.traces),
+
   hostile: measureHostile,
 
   async latency() {
@@ -188,6 +192,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
   'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
+  'bench full': { page: 'docs/concepts/eviction.md', names: ['full'] },
   'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
 }
 

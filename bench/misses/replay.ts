@@ -42,12 +42,22 @@ export const MEMCACHED: Protocol = {
   written: ['HD', 'SERVER_ERROR out of memory storing object'],
 }
 
-/** Spreads the reads over `durationMs`, and returns the miss ratio. Throws if a write fails. */
-export async function replay({ reads }: Trace, port: number, protocol: Protocol, durationMs: number): Promise<number> {
-  const socket = connect({ host: HOST, port, noDelay: true })
-  await once(socket, 'connect')
-  const lines = linesOf(socket, protocol)
+/**
+ * Spreads the reads over `durationMs`, and returns the miss ratio. The batches go to the `ports` in
+ * turn. Throws if a request fails.
+ */
+export async function replay(
+  { reads }: Trace,
+  ports: readonly number[],
+  protocol: Protocol,
+  durationMs: number,
+): Promise<number> {
+  const sockets = ports.map((port) => connect({ host: HOST, port, noDelay: true }))
+  await Promise.all(sockets.map((socket) => once(socket, 'connect')))
+  const connections = sockets.map((socket) => ({ socket, lines: linesOf(socket, protocol) }))
+  let turn = 0
   const ask = async (requests: readonly string[]): Promise<string[]> => {
+    const { socket, lines } = connections[turn++ % connections.length] as (typeof connections)[number]
     socket.write(requests.join(''), 'latin1')
     const replies: string[] = []
     while (replies.length < requests.length) replies.push(...(await lines.next()).value)
@@ -73,11 +83,13 @@ export async function replay({ reads }: Trace, port: number, protocol: Protocol,
       const replies = await ask([...missed.map(protocol.set), ...batch.map(({ key }) => protocol.get(key))])
       const refusal = replies.splice(0, missed.length).find((reply) => !protocol.written.includes(reply))
       if (refusal !== undefined) throw new Error(`a write has failed: ${refusal}`)
+      const error = replies.find((reply) => reply.startsWith('-'))
+      if (error !== undefined) throw new Error(`a read has failed: ${error}`)
       missed = batch.filter((_, n) => replies[n] === protocol.miss)
       misses += missed.length
     }
   } finally {
-    socket.destroy()
+    for (const socket of sockets) socket.destroy()
   }
   return misses / reads.length
 }
