@@ -350,6 +350,8 @@ export class Trial {
     if (this.held.size === 0) assert.is(bytes, this.#emptyBytes, 'nothing held, nothing counted')
     for (const [slot, lines] of contents) {
       assert.is(this.store.slotEntries(slot), lines.length)
+      assert.ok(this.store.slotBytes(slot) <= bytes + 32 * lines.length, 'a slot is a part of the store')
+      assert.is(this.store.slotBytes(slot) === 0, lines.length === 0)
       assert.is(this.store.slotLive(slot, 0), live.get(slot) ?? 0, 'expired entries count until they are removed')
       const digest = JSON.stringify(this.store.slotDigest(slot))
       const content = lines.sort().join()

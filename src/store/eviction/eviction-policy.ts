@@ -71,16 +71,17 @@ export class EvictionRanking {
       this.#density.onSample(reusesOf(mark), age(mark, nowMs))
     }
     this.#density.onVictim(age(victim, nowMs), entries)
+  }
+
+  /** One of the `entries` of the store was evicted, by this member or by its primary. */
+  onEvicted(hash: number, mark: number, nowMs: number, entries: number): void {
+    if (this.#order !== 'density') return
+    this.hasGhosts = true
+    this.#ghosts.add(hash, reusesOf(mark))
     if (++this.#victimsInStep < (GRACE_SHARE * entries) / GRACE_STEPS) return
     this.#victimsInStep = 0
     this.#stepsMs.copyWithin(0, 1)
     this.#stepsMs[GRACE_STEPS] = nowMs
-  }
-
-  onEvicted(hash: number, mark: number): void {
-    if (this.#order !== 'density') return
-    this.hasGhosts = true
-    this.#ghosts.add(hash, reusesOf(mark))
   }
 
   /** A higher rank is evicted sooner. */

@@ -469,7 +469,7 @@ export class Evictor {
   remember(entry: Entry, hash: number, mark: number, nowMs: number): void {
     if (!entry.isLive(nowMs)) return
     const { arena, entries } = this.#indexes
-    this.#eviction.onEvicted(hash, mark)
+    this.#eviction.onEvicted(hash, mark, nowMs, entries)
     if (!this.#advisor.onEvicted(hash, entries, nowMs)) return
     const bytes = this.#indexes.bytesFor(entry)
     const key = { bytes, createdMs: Math.abs(creationMs(entry)), expiresAtMs: entry.expiresAtMs }
