@@ -516,17 +516,15 @@ export class Evictor {
       this.#evict(address)
       return true
     }
-    const mayGo = isOwn && this.#mayEvict(address)
-    if (mayGo && this.#takesCold && this.#eviction.isCold(this.#rankOf(address), this.#averageRank ?? 0)) {
+    const mayGo = isOwn && this.#takesCold && this.#mayEvict(address)
+    if (mayGo && this.#eviction.isCold(this.#rankOf(address), this.#averageRank ?? 0)) {
       this.#evict(address)
       return true
     }
     const to = arena.allocate(arena.sizeOf(address))
-    if (to !== 0) {
-      this.#indexes.move(address, to, type)
-      arena.free(address)
-    } else if (mayGo) this.#evict(address)
-    else return false
+    if (to === 0) return false
+    this.#indexes.move(address, to, type)
+    arena.free(address)
     return true
   }
 
