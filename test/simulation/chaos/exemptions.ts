@@ -31,7 +31,7 @@ export const EXEMPTIONS = {
   'only copy': 'After further faults, or with two members, a crash undoes the writes that only this member had.',
   'two failures':
     'If a second member ends before the lost copies are replaced, writes that only these two had are lost.',
-  'no room': 'Entries can still lack a replica if the copies of a lost member do not fit',
+  'no room': 'Entries can still lack a replica if the copies of an absent member do not fit',
   'power cut': 'If all members lose power, the writes of the last 2 s can be lost.',
   'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
   purged:
@@ -128,9 +128,7 @@ export class Exemptions {
     const since = { fromMs: write.fromMs, toMs: seen.toMs }
     if (this.#wasFlushed(since)) return this.#use('flushed')
     if (this.#lostCopies(slot, since)) return this.#use('two failures')
-    const isSoleCopyLost = ({ atMs, soleCopies }: End): boolean =>
-      atMs <= seen.toMs && soleCopies.has(slot) && this.#hadNoRoom(slot, { fromMs: write.fromMs, toMs: atMs })
-    if (this.#timeline.ends.some(isSoleCopyLost)) return this.#use('no room')
+    if (this.#hadNoRoom(slot, since)) return this.#use('no room')
     if (this.#mayBeDiscarded(slot, since)) return this.#use('purged')
     return this.#use(this.#timeline.isDivided(slot, seen) ? 'divided' : null)
   }
@@ -341,11 +339,10 @@ export class Exemptions {
       if (end.atMs < change.atMs || end.atMs > seen.toMs || hasCopy) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
       if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
-      if (this.#hadNoRoom(history.slot, { fromMs: change.atMs, toMs: end.atMs })) return 'no room'
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    return this.#lostEviction(lack)
+    return this.#hadNoRoom(history.slot, { fromMs: change.atMs, toMs: seen.toMs }) ? 'no room' : this.#lostEviction(lack)
   }
 
   /**
@@ -452,13 +449,18 @@ export class Exemptions {
     })
   }
 
-  /** Whether a replica gave up the slot during the span, after the end of another member. */
+  /**
+   * Whether a member with a copy of the slot ended during the span, and a replica gave up the slot
+   * while it stood in for another member.
+   */
   #hadNoRoom(slot: number, { fromMs, toMs }: Span): boolean {
     const timeline = this.#timeline
-    if (this.#plan.evictionPolicy.startsWith('allkeys')) return false
-    return (timeline.givenUpMs[slot] ?? []).some(
-      (atMs) => atMs >= Math.floor(fromMs) && atMs <= toMs && timeline.lackedCopies({ fromMs: atMs, toMs: atMs }),
-    )
+    const isWithin = (atMs: number): boolean => atMs >= Math.floor(fromMs) && atMs <= toMs
+    const end = timeline.ends.findLast(({ atMs, copies }) => isWithin(atMs) && copies.has(slot))
+    if (end === undefined || this.#plan.evictionPolicy.startsWith('allkeys')) return false
+    const hadOtherFault = (span: Span): boolean =>
+      timeline.lackedCopies(span, end) || timeline.disturbances(span).length > 0
+    return (timeline.givenUpMs[slot] ?? []).some((ms) => isWithin(ms) && hadOtherFault({ fromMs: ms, toMs: ms }))
   }
 
   /** Whether two processes ended during the span, the second one with the only copy of the slot. */
