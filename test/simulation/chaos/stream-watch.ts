@@ -13,6 +13,7 @@ import { compareStamps, formatVersion, type Stamp } from '../../../src/model/ver
 import { sameTerm, type Term } from '../../../src/placement/index.ts'
 import { FrameWriter, MESSAGE_HEADER_BYTES } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
+import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import type { SlotDigest } from '../../../src/store/store.ts'
 import type { Instance } from '../../support/cluster.ts'
 import type { Verdict } from './verdict.ts'
@@ -49,6 +50,13 @@ const { received } = ReplicationReceiver.prototype
 ReplicationReceiver.prototype.received = function (message) {
   received.call(this, message)
   running?.watch.received(running.instance, this, message)
+}
+/** The streams of the copies that a receiver has updated. */
+const streamsOf = new WeakMap<ReplicationReceiver, SlotStreams>()
+const { cover } = SlotStreams.prototype
+SlotStreams.prototype.cover = function (slot, stream, term) {
+  streamsOf.set(stream, this)
+  cover.call(this, slot, stream, term)
 }
 
 export class StreamWatch {
@@ -124,7 +132,8 @@ export class StreamWatch {
     const { replication } = replica.node.internals
     for (const content of sent.contents) {
       const { slot, term, digest } = content
-      if (!receiver.streamedSlots.has(slot) || !replication.isInSync(slot)) continue
+      // A copy that the new owner does not stream stays at the position of the transfer.
+      if (streamsOf.get(receiver)?.of(slot) !== receiver || !replication.isInSync(slot)) continue
       if (!sameTerm(replication.term(slot), term)) continue
       this.#comparisons++
       if (this.#reported.size < MAX_REPORTS && !sameDigest(digest, digestOf(replica, slot)))
