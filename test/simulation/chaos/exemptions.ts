@@ -37,6 +37,7 @@ export const EXEMPTIONS = {
   purged:
     'A member that returns from a partition discards the entries that a purged tombstone or an evicted entry may have replaced.',
   evicted: 'A key that its primary has evicted is missing.',
+  protected: 'If the policy protects such a key, it keeps the value of the other side instead.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
 } as const
@@ -84,6 +85,7 @@ export class Exemptions {
         this.#undone(lack) ??
         this.#destroyed(lack) ??
         this.#purged(lack) ??
+        this.#protected(lack) ??
         this.#elsewhere(lack),
     )
   }
@@ -385,6 +387,17 @@ export class Exemptions {
       purges.some(({ stampMs }) => stampMs >= (other.base.write?.version.ms ?? Number.POSITIVE_INFINITY)) &&
       this.#overruled(lack, { value: other, atMs: other.atMs }) === 'guessed'
     return changes.all.some(beatsGuess) ? 'guessed' : null
+  }
+
+  /** A full side has evicted the change or a later write, and the other side may not evict. */
+  #protected({ history, change, seen }: Lack): Exemption | null {
+    if (!this.#plan.full || this.#plan.evictionPolicy.startsWith('allkeys')) return null
+    const timeline = this.#timeline
+    const wasEvictedApart = ({ atMs, version }: Write): boolean =>
+      atMs >= change.atMs &&
+      timeline.isDivided(history.slot, { fromMs: atMs, toMs: atMs + LAST_MOMENTS_MS }) &&
+      (timeline.purges[history.slot] ?? []).some((purge) => purge.stampMs === version.ms && purge.atMs <= seen.toMs)
+    return history.writes.some(wasEvictedApart) ? 'protected' : null
   }
 
   /** Whether the change was on the other side while a tombstone that is not older was purged. */
