@@ -28,6 +28,11 @@ export const OVERDRAWN_BYTES = 16 * 1024 * 1024
  */
 export const ROOMY_SHARE = 1 / 16
 /**
+ * If the slots of a primary have less than this part of its entries, none is evicted to join free
+ * blocks. Higher: more entries are moved. Lower: more hot keys are evicted for cold copies.
+ */
+export const FEW_OWN_SHARE = 1 / 8
+/**
  * Above this part of the memory, tombstones are evicted before live entries. Lower: members that
  * were away discard more of their entries.
  */

@@ -34,7 +34,14 @@ import type { Indexes } from '../indexes/indexes.ts'
 import { BlockType } from '../memory/arena.ts'
 import { Compactor } from '../memory/compactor.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
-import { EVICTION_SAMPLES, EXPECTED_MS, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
+import {
+  EVICTION_SAMPLES,
+  EXPECTED_MS,
+  FEW_OWN_SHARE,
+  RESERVE_SHARE,
+  ROOMY_SHARE,
+  TOMBSTONE_SHARE,
+} from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
 import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
@@ -310,6 +317,8 @@ export class Evictor {
   #clearsRuns(units: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
+    // Each run costs an own entry. A few hot ones must not pay for the blocks of all copies.
+    if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
     return this.freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
   }
 
