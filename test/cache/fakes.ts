@@ -147,6 +147,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   isInMinority = false
   hasReplicaOverLimit = false
   copiesHaveRoom = (): boolean => true
+  makeRoomInCopies = (): boolean => true
   mayBeBehind = (_slot: number): boolean => false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()

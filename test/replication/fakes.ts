@@ -20,7 +20,8 @@ import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
 import type { DigestCheck, ReplicaStatus } from '../../src/replication/stream/frames.ts'
 import type { ReceiverEvents, ReplicationReceiver } from '../../src/replication/stream/receiver.ts'
-import { ReplicaState, type ReplicationSender } from '../../src/replication/stream/sender.ts'
+import { UNLIMITED } from '../../src/replication/stream/replica-memory.ts'
+import { ReplicaState, type ReplicationSender, type SenderEvents } from '../../src/replication/stream/sender.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
 import type { FakeClock } from '../support/fake-clock.ts'
 
@@ -148,7 +149,6 @@ export class Recorder implements ReceiverEvents {
   elsewhere: SlotSet = new SlotSet()
 
   observes = false
-  awaited: SlotSet | null = null
 
   /** The return value for every entry. */
   refusedSlot = -1
@@ -184,7 +184,7 @@ export class Recorder implements ReceiverEvents {
     this.events.push('end of unit')
   }
 
-  dropped(read: Entry): void {
+  dropped(_session: ReplicationReceiver, read: Entry): void {
     this.events.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
   }
 
@@ -197,13 +197,11 @@ export class Recorder implements ReceiverEvents {
   }
 
   check(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[]): void {
-    this.events.push(`check ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
+    this.events.push(`check ${describeTerm(under)}: ${checks.map(describeCheck)}`)
   }
 
   complete(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[]): void {
-    this.events.push(
-      `complete ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`,
-    )
+    this.events.push(`complete ${describeTerm(under)}: ${checks.map(describeCheck)}`)
   }
 
   transfer(_session: ReplicationReceiver, number: number, under: Term, slots: SlotSet): void {
@@ -226,11 +224,40 @@ export class Recorder implements ReceiverEvents {
     this.events.push(`change ${event} ${buffer.toString('latin1', start, end)} ${origin}`.trim())
   }
 
-  memory = { roomBytes: Number.POSITIVE_INFINITY, isOverLimit: false }
+  snapshot(_session: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
+    this.events.push(`snapshot ${slot}${isFirst ? ' first' : ''}`)
+    return true
+  }
+
+  snapshotEntry(read: Entry, _slot: number, accessMark: number): boolean {
+    this.events.push(`copied ${read.keyBytes()}=${read.valueBytes()} ${accessMark}`)
+    return true
+  }
+
+  accessed(buffer: Buffer, start: number, end: number, accessMark: number): void {
+    this.events.push(`access ${buffer.toString('latin1', start, end)} ${accessMark}`)
+  }
+
+  memory = UNLIMITED
 
   statusFor(): ReplicaStatus {
     return { complete: this.confirmed.copy(), otherPrimary: this.elsewhere.copy() }
   }
+}
+
+/** The events of a sender that has no listener. */
+export const IGNORED_EVENTS: SenderEvents = {
+  nextEpoch: () => 1,
+  reset: () => {},
+  followsOtherPrimary: () => {},
+  observerChanged: () => {},
+  declined: () => {},
+  evictionRequested: () => {},
+  read: () => {},
+}
+
+function describeCheck({ slot, digest }: DigestCheck): string {
+  return digest === null ? `${slot}:none` : `${slot}:${digest.high}:${digest.low}`
 }
 
 function describeTerm(of: Term): string {

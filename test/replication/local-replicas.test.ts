@@ -8,10 +8,9 @@ import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { ValueKind } from '../../src/model/item.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
-import { sameTerm, type Term } from '../../src/placement/index.ts'
+import { sameTerm } from '../../src/placement/index.ts'
 import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { ReplicaState } from '../../src/replication/stream/sender.ts'
-import { SnapshotKind } from '../../src/replication/stream/snapshot.ts'
 import { entry, peer, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
@@ -45,24 +44,25 @@ test('a late entry of a former primary must be merged, whether the copy is in sy
   }
 })
 
-test('a snapshot of a former primary brings back no entry that may have been deleted', () => {
-  const scene = new Scene().streamed(LATER, 'v')
-  scene.localReplicas.watermarks(new Map([[SLOT, { ms: 150, counter: 0 }]]))
-  const fill = ({ name }: Term, ms: number): string =>
-    scene.localReplicas.snapshotEntry(peer(name), entry(`{${KEY}}${ms}`, 'v', ms), SLOT, SnapshotKind.Fill)
-  assert.is(fill(EARLIER, 140), 'stale')
-  assert.is(fill(LATER, 141), 'applied')
-  assert.not(scene.table.needsMerge(SLOT))
-  assert.is(fill(EARLIER, 160), 'applied')
-  assert.ok(scene.table.needsMerge(SLOT))
+test('a snapshot of a former primary is ignored', () => {
+  const scene = new Scene().streamed(EARLIER, 'v').streamed(LATER, 'w')
+  scene.copied(EARLIER, [entry(`{${KEY}}deleted`, 'v', 140)])
+  assert.is(scene.store.slotEntries(SLOT), 1)
+  scene.copied(LATER, [entry(KEY, 'w', 201), entry(`{${KEY}}copied`, 'v', 141)])
+  assert.is(scene.store.slotEntries(SLOT), 2)
 })
 
-test('an in-sync copy takes an earlier version from its primary, which has evicted the later one', () => {
-  const scene = new Scene().streamed(EARLIER, 'evicted').compared(EARLIER, true)
-  scene.of(EARLIER.name).writeEntry(entry(KEY, 'new', EARLIER.ms - 50, 0, EARLIER.name))
-  const found = new Entry()
-  assert.ok(scene.pass(10).store.peek(Buffer.from(KEY), 0, KEY.length, found))
-  assert.is(found.valueBytes().toString(), 'new')
+test('an in-sync copy takes an earlier version after an eviction, and is out of sync without one', () => {
+  for (const isEvicted of [true, false]) {
+    const scene = new Scene().streamed(EARLIER, 'later').compared(EARLIER, true)
+    const sender = scene.of(EARLIER.name)
+    if (isEvicted) sender.writeDrop(entry(KEY, 'later', EARLIER.ms + 1, 0, EARLIER.name), false)
+    sender.writeEntry(entry(KEY, 'new', EARLIER.ms - 50, 0, EARLIER.name))
+    const found = new Entry()
+    assert.ok(scene.pass(10).store.peek(Buffer.from(KEY), 0, KEY.length, found))
+    assert.is(found.valueBytes().toString(), isEvicted ? 'new' : 'later')
+    assert.is(scene.table.isInSync(SLOT), isEvicted)
+  }
 })
 
 test('a copy with entries to merge does not accept a transfer', () => {
@@ -89,17 +89,12 @@ test('a copy that differs from its primary is not in sync until a snapshot was a
   assert.ok(scene.table.isInSync(SLOT))
 })
 
-test('a copy may differ and stay in sync after this member had to evict an entry', () => {
-  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
-  scene.localReplicas.noteEviction()
-  scene.compared(EARLIER, false)
-  assert.ok(scene.table.isInSync(SLOT))
-  assert.not(
-    scene
-      .pass(6 * 60_000)
-      .compared(EARLIER, false)
-      .table.isInSync(SLOT),
-  )
+test('a snapshot replaces a copy that has differed, and only an equal digest puts the copy in sync', () => {
+  const scene = new Scene().streamed(EARLIER, 'removed').compared(EARLIER, true).compared(EARLIER, false)
+  scene.copied(EARLIER, [entry(`{${KEY}}copied`, 'v', 50)])
+  assert.not(scene.store.peek(Buffer.from(KEY), 0, KEY.length, new Entry()))
+  assert.is(scene.store.slotEntries(SLOT), 1)
+  assert.not(scene.filled(EARLIER, false).table.isInSync(SLOT))
 })
 
 test('a later term of the same owner is not another owner', () => {
@@ -134,25 +129,10 @@ test('a primary needs a merge even if the rival that deposes it has just ended i
   assert.ok(scene.table.needsMerge(SLOT))
 })
 
-test('a mirrored entry that the primary lacks was removed there: it is not stored again', () => {
-  const scene = new Scene()
-  scene.table.take(SLOT, term('me', 100))
-  scene.store.apply(entry(KEY, 'old', 50), 0)
-  const mirror = (sent: Entry): string =>
-    scene.localReplicas.snapshotEntry(peer('one'), sent, SLOT, SnapshotKind.Mirror)
-  assert.is(mirror(entry(KEY, 'new', 60)), 'applied')
-  assert.is(mirror(entry(`{${KEY}}removed`, 'v', 60)), 'stale')
-  assert.is(scene.store.slotEntries(SLOT), 1)
-  const later = entry(`{${KEY}}later`, 'v', scene.hybrid.current().ms + 1000)
-  assert.is(mirror(later), 'applied', 'it is newer than any removal')
-})
-
-test('a delta is applied to the version before it, and without this version the whole entry is requested', () => {
+test('a delta is applied to the version before it, and to no other one', () => {
   const scene = new Scene().streamed(EARLIER, 'v')
   const sender = scene.of(EARLIER.name)
   const commands = new CommandRunner()
-  const requested: string[] = []
-  scene.network.join(peer(EARLIER.name)).handle(CallKind.ResendEntry, (_from, key) => requested.push(key.toString()))
   const set = (field: string, value: string): Buffer => {
     const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HashCommand.Set)
     return command.subarray(
@@ -190,61 +170,21 @@ test('a delta is applied to the version before it, and without this version the 
   change(40, 30)
   change(50, 40)
   scene.pass(10)
-  assert.equal(requested, [KEY], 'once for all deltas')
   scene.store.peek(Buffer.from(KEY), 0, KEY.length, found)
   assert.is(found.ms, EARLIER.ms + 20)
 })
 
-test('a change is confirmed when the requested entry has arrived, and refused if it does not arrive', () => {
-  const scene = new Scene().streamed(EARLIER, 'v')
+test('a delta without the version before it is not confirmed, and its copy is no longer in sync', () => {
+  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
   const sender = scene.of(EARLIER.name)
   const arrivals: string[] = []
-  const change = (ms: number): Entry => {
-    const evicted = entry(`{${KEY}}evicted`, 'value', EARLIER.ms + ms, 0, EARLIER.name)
-    const before = { ms: EARLIER.ms + ms - 1, counter: 0, writer: EARLIER.name }
-    sender.write((frames) => frames.delta(evicted, new Delta().set(before, Buffer.alloc(0), 0, 0)))
-    sender.onAcknowledged(SLOT, (arrival) => arrivals.push(arrival))
-    scene.pass(10)
-    return evicted
-  }
-  change(10)
-  const latest = change(20)
-  assert.equal(arrivals, [])
-  sender.writeEntry(latest)
-  scene.pass(10)
-  assert.equal(arrivals.splice(0), ['held', 'held'])
-  change(30)
-  scene.pass(1000).localReplicas.markSilentOutOfSync(scene.clock.now())
-  assert.equal(arrivals, [])
-  sender.sendHeartbeat()
+  const changed = entry(`{${KEY}}missing`, 'value', EARLIER.ms + 10, 0, EARLIER.name)
+  const before = { ms: EARLIER.ms + 9, counter: 0, writer: EARLIER.name }
+  sender.write((frames) => frames.delta(changed, new Delta().set(before, Buffer.alloc(0), 0, 0)))
+  sender.onAcknowledged(SLOT, (arrival) => arrivals.push(arrival))
   scene.pass(10)
   assert.equal(arrivals, ['void'])
-})
-
-test('a member that takes a slot over first waits for the entries that it has requested', () => {
-  for (const hasResponse of [true, false]) {
-    const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
-    const sender = scene.of(EARLIER.name)
-    const slots = SlotSet.of([SLOT])
-    let number = 0
-    const calls = scene.network.join(peer(EARLIER.name))
-    calls.call('me', CallKind.TransferOffer, encodeSlotSet(slots), 100, (_failure, body) => {
-      number = new ByteReader(body as Buffer).u32()
-    })
-    scene.pass(10)
-    const evicted = entry(`{${KEY}}evicted`, 'value', EARLIER.ms + 20, 0, EARLIER.name)
-    const before = { ms: EARLIER.ms + 10, counter: 0, writer: EARLIER.name }
-    sender.write((frames) => frames.delta(evicted, new Delta().set(before, Buffer.alloc(0), 0, 0)))
-    sender.write((frames) => frames.transfer(number, term('me', 300), slots))
-    scene.pass(100)
-    assert.not(scene.table.isPrimary(SLOT))
-    if (hasResponse) sender.writeEntry(evicted)
-    scene.pass(10)
-    assert.is(scene.table.isPrimary(SLOT), hasResponse)
-    assert.is(scene.store.slotEntries(SLOT), hasResponse ? 2 : 1)
-    scene.pass(2000)
-    assert.is(scene.table.isPrimary(SLOT), hasResponse, 'without a response, the former owner takes the slot back')
-  }
+  assert.not(scene.table.isInSync(SLOT))
 })
 
 test.run()

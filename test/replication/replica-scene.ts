@@ -5,6 +5,7 @@
 
 import { AtomicUnit } from '../../src/model/atomic-unit.ts'
 import { CallKind } from '../../src/model/call-kind.ts'
+import type { Entry } from '../../src/model/entry.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
@@ -12,14 +13,16 @@ import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
 import { CopyState, decodeSlotSet, encodeDeletable, encodeSlotStatus } from '../../src/replication/core/messages.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
+import { Evictions } from '../../src/replication/memory/evictions.ts'
+import { MemoryPressure } from '../../src/replication/memory/memory-pressure.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
-import { type SnapshotJob, SnapshotKind, type SnapshotSender } from '../../src/replication/stream/snapshot.ts'
+import type { SnapshotJob, SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { CopyMerge } from '../../src/replication/sync/copy-merge.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { contextOf, entry, FakeLink, FakeNetwork, newStore, newTable, peer, term } from './fakes.ts'
+import { contextOf, entry, FakeLink, FakeNetwork, IGNORED_EVENTS, newStore, newTable, peer, term } from './fakes.ts'
 
 export const KEY = 'k'
 export const SLOT = slotOf(Buffer.from(KEY))
@@ -58,8 +61,10 @@ export class Scene {
           replicas: 1,
         }),
     })
-    const replicas = new Replicas(context)
+    const evictions = new Evictions(context)
+    const replicas = new Replicas(context, evictions)
     const streams = new SlotStreams(context)
+    const pressure = new MemoryPressure(context, streams, evictions)
     const transfer = new OwnershipTransfer(context, replicas, streams)
     const watermarks = {
       onDeposed: () => {},
@@ -69,7 +74,15 @@ export class Scene {
     }
     const evictedKeys = { add: () => {}, mayBeReplaced: () => false }
     const rules = { invalidate: () => {} }
-    this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys, rules })
+    this.localReplicas = new LocalReplicas(context, {
+      replicas,
+      streams,
+      pressure,
+      transfer,
+      watermarks,
+      evictedKeys,
+      rules,
+    })
     this.copyMerge = new CopyMerge(context, {
       replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
       streams,
@@ -97,7 +110,7 @@ export class Scene {
 
   #snapshotsTo(name: string): SnapshotSender {
     const send = (job: SnapshotJob): void => {
-      this.sentTo.push(job.kind === SnapshotKind.Mirror ? `${name}, mirrored` : name)
+      this.sentTo.push(name)
       this.clock.after(1, () => job.done(this.isDelivered, this.isRefused))
     }
     return { isOpen: true, send } as unknown as SnapshotSender
@@ -107,12 +120,7 @@ export class Scene {
   of(name: string): ReplicationSender {
     const known = this.#primaries.get(name)
     if (known !== undefined) return known
-    const sender = new ReplicationSender(peer('me'), this.clock, this.hybrid, new AtomicUnit(), {
-      nextEpoch: () => 1,
-      reset: () => {},
-      followsOtherPrimary: () => {},
-      observerChanged: () => {},
-    })
+    const sender = new ReplicationSender(peer('me'), this.clock, this.hybrid, new AtomicUnit(), IGNORED_EVENTS)
     const back = new FakeLink(this.clock, peer(name), (message) => sender.received(message))
     const handlers = this.localReplicas.accepted(back)
     sender.opened(new FakeLink(this.clock, peer('me'), (message) => handlers.message(message)))
@@ -134,14 +142,24 @@ export class Scene {
   /** The owner sends the digest of its copy, which is equal to the one here or not. */
   compared(under: Term, isEqual: boolean): this {
     const digest = isEqual ? this.store.slotDigest(SLOT) : { high: 1, low: 2 }
-    this.of(under.name).write((frames) => frames.check(under, [{ slot: SLOT, ...digest }]))
+    this.of(under.name).write((frames) => frames.check(under, [{ slot: SLOT, digest }]))
+    return this.pass(10)
+  }
+
+  /** The owner sends a snapshot with these entries. */
+  copied(under: Term, entries: readonly Entry[]): this {
+    this.of(under.name).write((frames) => {
+      frames.beginSnapshot(SLOT, true)
+      for (const copied of entries) frames.snapshotEntry(copied, 0)
+      frames.endSnapshot()
+    })
     return this.pass(10)
   }
 
   /** The owner has sent a snapshot, and its digest, which is equal to the one here or not. */
   filled(under: Term, isEqual: boolean): this {
     const digest = isEqual ? this.store.slotDigest(SLOT) : { high: 1, low: 2 }
-    this.of(under.name).write((frames) => frames.complete(under, [{ slot: SLOT, ...digest }]))
+    this.of(under.name).write((frames) => frames.complete(under, [{ slot: SLOT, digest }]))
     return this.pass(10)
   }
 

@@ -73,6 +73,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       mayBeBehind: () => false,
       hasReplicaOverLimit: false,
       copiesHaveRoom: () => true,
+      makeRoomInCopies: () => true,
       staleMs: () => Number.POSITIVE_INFINITY,
       refreshCopy: () => {},
       otherMembers: () => [],

@@ -159,9 +159,9 @@ function watched(store: Store): { most: number; total: number } {
   const scanSlot = store.scanSlot.bind(store)
   store.scanSlot = (slot, token, visit) => {
     let shown = 0
-    const next = scanSlot(slot, token, (entry) => {
+    const next = scanSlot(slot, token, (entry, accessMark) => {
       shown++
-      return visit(entry)
+      return visit(entry, accessMark)
     })
     seen.most = Math.max(seen.most, shown)
     seen.total += shown

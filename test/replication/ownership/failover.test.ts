@@ -15,6 +15,7 @@ import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.t
 import type { Discards } from '../../../src/replication/core/discards.ts'
 import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { Evictions } from '../../../src/replication/memory/evictions.ts'
 import { MAX_TAKEN_SLOTS } from '../../../src/replication/options.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -86,7 +87,7 @@ class Scene {
       members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
     })
     this.discards = context.discards
-    const replicas = new Replicas(context)
+    const replicas = new Replicas(context, new Evictions(context))
     third.handle(CallKind.FetchKey, (_from, _body, respond) => {
       const writer = new ByteWriter(64).u8(1)
       encodeEntry(writer, entry('k', 'beyond', 9))
@@ -97,11 +98,11 @@ class Scene {
       discardBelowWatermark: (slot: number) => this.takenAtDiscard.set(slot, this.taken.length),
       hasMissedWatermark: () => false,
     }
-    const apply = (found: Entry, slot: number): 'applied' => {
+    const merge = (found: Entry, slot: number): 'applied' => {
       this.found.push(`${slot} ${found.keyBytes()}=${found.valueBytes()}`)
       return 'applied'
     }
-    this.failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas: { apply } })
+    this.failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas: { merge } })
     this.failover = new Failover(context, {
       replicas,
       streams: new SlotStreams(context),

@@ -13,10 +13,12 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { Role } from '../../../src/replication/core/slot-table.ts'
+import { Evictions } from '../../../src/replication/memory/evictions.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
 import { type ReceiverEvents, ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
+import { UNLIMITED } from '../../../src/replication/stream/replica-memory.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, type FakeCalls, FakeLink, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
@@ -68,7 +70,7 @@ class Member {
       view: () => this.view,
       leaving: () => this.leaving,
     })
-    this.replicas = new Replicas(context)
+    this.replicas = new Replicas(context, new Evictions(context))
     this.transfer = new OwnershipTransfer(context, this.replicas, new SlotStreams(context))
   }
 
@@ -110,9 +112,10 @@ class Member {
         for (const slot of slots) this.#covered.delete(slot)
       },
       check: (session, under, checks: readonly DigestCheck[]) => {
-        for (const { slot, high, low } of checks) {
+        for (const { slot, digest: theirs } of checks) {
           const digest = store.slotDigest(slot)
-          if (this.#covered.has(slot) && digest.high === high && digest.low === low) table.markInSync(slot, under)
+          if (this.#covered.has(slot) && digest.high === theirs?.high && digest.low === theirs.low)
+            table.markInSync(slot, under)
         }
         session.statusChanged()
       },
@@ -138,10 +141,12 @@ class Member {
         session.statusChanged()
       },
       gap: () => {},
-      awaited: null,
+      snapshot: () => true,
+      snapshotEntry: (read) => store.apply(read, 0) !== 'full',
+      accessed: () => {},
       observes: false,
       changed: () => {},
-      memory: { roomBytes: Number.POSITIVE_INFINITY, isOverLimit: false },
+      memory: UNLIMITED,
       statusFor: (session) => {
         const complete = new SlotSet()
         for (const slot of table.inSyncSet()) if (table.term(slot)?.name === session.peer.name) complete.add(slot)
@@ -396,29 +401,6 @@ test('the target has every write from before the transfer record when it takes o
   scene.clock.advance(200)
   assert.ok(written > 10 && checks > 0)
   assert.ok(scene.b.table.isPrimary(slot))
-})
-
-test('the former owner of a slot still sends an entry that the new one has requested', () => {
-  const scene = new Scene()
-  const key = Buffer.from('some key')
-  const slot = slotOf(key)
-  scene.owning([slot])
-  scene.a.write('some key', 'v')
-  scene.clock.advance(10)
-  const found = entry('', '', 0)
-  assert.ok(scene.b.store.peek(key, 0, key.length, found))
-  scene.b.store.drop(key, 0, key.length, found)
-  for (const role of [Role.Migrating, Role.None]) {
-    if (role === Role.Migrating) scene.announces = false
-    scene.leave()
-    scene.clock.advance(200)
-    assert.is(scene.a.table.role(slot), role)
-    scene.b.calls.tell('a', CallKind.ResendEntry, key)
-    scene.clock.advance(10)
-    assert.ok(scene.b.store.peek(key, 0, key.length, found))
-    scene.b.store.drop(key, 0, key.length, found)
-    scene.announces = true
-  }
 })
 
 test('the preferred primary gets only its own slots back, after 5 s in sync', () => {

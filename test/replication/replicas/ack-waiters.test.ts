@@ -12,7 +12,7 @@ import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { bringTo, entry, FakeLink, peer, Recorder } from '../fakes.ts'
+import { bringTo, entry, FakeLink, IGNORED_EVENTS, peer, Recorder } from '../fakes.ts'
 
 const test = suite('ack waiters')
 
@@ -33,10 +33,8 @@ class Replica {
     let epoch = 0
     this.#clock = clock
     this.sender = new ReplicationSender(peer(name), clock, hybrid, new AtomicUnit(), {
+      ...IGNORED_EVENTS,
       nextEpoch: () => ++epoch,
-      reset: () => {},
-      followsOtherPrimary: () => {},
-      observerChanged: () => {},
     })
     this.#receivers = new ReplicationReceiver(peer('primary'), clock, this.#recorder)
     this.connect()

@@ -11,7 +11,7 @@ import { ClusterView } from '../../../src/placement/index.ts'
 import { AssignmentCache } from '../../../src/replication/replicas/assignment.ts'
 import { ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { peer } from '../fakes.ts'
+import { IGNORED_EVENTS, peer } from '../fakes.ts'
 
 const test = suite('replica assignment')
 
@@ -28,12 +28,7 @@ class Scene {
 
   meet(name: string): ReplicationSender {
     const clock = new FakeClock()
-    const session = new ReplicationSender(peer(name), clock, new HybridClock(clock), new AtomicUnit(), {
-      nextEpoch: () => 1,
-      reset: () => {},
-      followsOtherPrimary: () => {},
-      observerChanged: () => {},
-    })
+    const session = new ReplicationSender(peer(name), clock, new HybridClock(clock), new AtomicUnit(), IGNORED_EVENTS)
     this.sessions.set(name, session)
     this.assignments.sendersChanged()
     return session

@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import type { Entry } from '../../../src/model/entry.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import {
   decodeAck,
@@ -20,6 +21,7 @@ import {
   type StreamAck,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
+import { UNLIMITED } from '../../../src/replication/stream/replica-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, peer, Recorder, term } from '../fakes.ts'
 
@@ -57,12 +59,13 @@ const FRAMES: readonly (readonly [string, (frames: FrameWriter) => void])[] = [
     'check p/1@9-0!: 5:4294967295:0,16383:1:2',
     (frames) =>
       frames.check(term('p', 9), [
-        { slot: 5, high: 0xffffffff, low: 0 },
-        { slot: 16_383, high: 1, low: 2 },
+        { slot: 5, digest: { high: 0xffffffff, low: 0 } },
+        { slot: 16_383, digest: { high: 1, low: 2 } },
       ]),
   ],
+  ['check p/1@9-0!: 7:none', (frames) => frames.check(term('p', 9), [{ slot: 7, digest: null }])],
   ['check p/1@9-0!: ', (frames) => frames.check(term('p', 9), [])],
-  ['complete p/1@9-0!: 7:3:4', (frames) => frames.complete(term('p', 9), [{ slot: 7, high: 3, low: 4 }])],
+  ['complete p/1@9-0!: 7:3:4', (frames) => frames.complete(term('p', 9), [{ slot: 7, digest: { high: 3, low: 4 } }])],
   ['transfer 4294967295 q/2@9-0!: 0,7,16383', (frames) => frames.transfer(0xffffffff, term('q', 9, true, 2), SLOTS)],
 ]
 
@@ -168,9 +171,29 @@ test('a digest check with more slots than exist is malformed', () => {
   const frames = new FrameWriter()
   frames.check(
     term('p', 9),
-    Array.from({ length: 16_385 }, (_, i) => ({ slot: i % 16_384, high: 0, low: 0 })),
+    Array.from({ length: 16_385 }, (_, i) => ({ slot: i % 16_384, digest: { high: 0, low: 0 } })),
   )
   assert.throws(() => eventsOf(frames.finish(1, 1, STAMP, NO_PROGRESS)), malformed)
+})
+
+test('a snapshot has entries of its slot with their access marks, and accesses follow all other frames', () => {
+  const slot = slotOf(Buffer.from('k'))
+  const messageWith = (key: string): Buffer => {
+    const frames = new FrameWriter()
+    frames.access(entry('read', 'v', 1), 0xffffffff)
+    frames.beginSnapshot(slot, true)
+    frames.snapshotEntry(entry('k', 'v', 1), 7)
+    frames.snapshotEntry(entry(key, 'w', 2), 8)
+    frames.endSnapshot()
+    return frames.finish(1, 1, STAMP, NO_PROGRESS)
+  }
+  assert.equal(eventsOf(messageWith('{k}2')), [
+    `snapshot ${slot} first`,
+    'copied k=v 7',
+    'copied {k}2=w 8',
+    'access read 4294967295',
+  ])
+  assert.throws(() => eventsOf(messageWith('of another slot')), malformed)
 })
 
 test('a heartbeat has no frames', () => {
@@ -210,7 +233,13 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
       sentMs: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
       status: fc.option(fc.record({ complete: slotSets, otherPrimary: slotSets })),
       refused: fc.option(slotSets),
-      awaited: fc.option(slotSets),
+      declined: fc.option(slotSets),
+      memory: fc.record(
+        { freeBytes: fc.integer(), roomBytes: fc.integer(), snapshotBytes: fc.integer(), isOverLimit: fc.boolean() },
+        { noNullPrototype: true },
+      ),
+      evictBytes: fc.nat(),
+      reads: fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     },
     { noNullPrototype: true },
   )
@@ -221,8 +250,9 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
       assert.equal([back.sequence, back.sentMs], [ack.sequence, ack.sentMs])
       assert.is(back.refused === null, ack.refused === null)
       if (ack.refused) assert.ok(back.refused?.equals(ack.refused))
-      assert.is(back.awaited === null, ack.awaited === null)
-      if (ack.awaited) assert.ok(back.awaited?.equals(ack.awaited))
+      assert.is(back.declined === null, ack.declined === null)
+      if (ack.declined) assert.ok(back.declined?.equals(ack.declined))
+      assert.equal([back.memory, back.evictBytes, back.reads], [ack.memory, ack.evictBytes, ack.reads])
       assert.is(back.status === null, ack.status === null)
       if (ack.status === null) return
       assert.ok(back.status?.complete.equals(ack.status.complete))
@@ -233,7 +263,16 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
 
 test('a truncated acknowledgement is malformed', () => {
   for (const status of [null, { complete: SLOTS, otherPrimary: SLOTS }]) {
-    const encoded = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS, awaited: SLOTS })
+    const encoded = encodeAck({
+      epoch: 1,
+      sequence: 2,
+      sentMs: 3,
+      status,
+      refused: SLOTS,
+      declined: SLOTS,
+      memory: UNLIMITED,
+      reads: Buffer.from('keys'),
+    })
     for (let length = 0; length < encoded.length; length++)
       assert.throws(() => decodeAck(new ByteReader(encoded.subarray(0, length))), malformed, `${length} bytes`)
   }

@@ -21,9 +21,10 @@ import {
   writesIn,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
+import { UNLIMITED } from '../../../src/replication/stream/replica-memory.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { bringTo, DELAY_MS, entry, FakeLink, peer, Recorder, term } from '../fakes.ts'
+import { bringTo, DELAY_MS, entry, FakeLink, IGNORED_EVENTS, peer, Recorder, term } from '../fakes.ts'
 
 const test = suite('replication session')
 
@@ -43,6 +44,7 @@ class Session {
   epoch = 0
   readonly unit = new AtomicUnit()
   readonly sender = new ReplicationSender(peer('replica'), this.clock, this.hybrid, this.unit, {
+    ...IGNORED_EVENTS,
     nextEpoch: () => ++this.epoch,
     reset: () => {
       this.resets++
@@ -50,7 +52,6 @@ class Session {
     followsOtherPrimary: () => {
       this.otherPrimaryReports++
     },
-    observerChanged: () => {},
   })
   out: FakeLink | null = null
   back: FakeLink | null = null
@@ -293,7 +294,13 @@ test('nothing is sent on a link until the replica has reported its position', ()
   assert.not(session.sender.isOpen)
   assert.is(session.out.sent.length, 0)
   session.sender.received(
-    encodeAck({ epoch: 0, sequence: 0, sentMs: 0, status: { complete: new SlotSet(), otherPrimary: new SlotSet() } }),
+    encodeAck({
+      epoch: 0,
+      sequence: 0,
+      sentMs: 0,
+      memory: UNLIMITED,
+      status: { complete: new SlotSet(), otherPrimary: new SlotSet() },
+    }),
   )
   assert.ok(session.sender.isOpen)
   assert.is(session.out.sent.length, 2)
@@ -476,6 +483,7 @@ test('the status of an earlier epoch is ignored', () => {
       epoch: 1,
       sequence: 1000,
       sentMs: 0,
+      memory: UNLIMITED,
       status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() },
     }),
   )
@@ -604,7 +612,7 @@ test('a status from before the last state frame of the slot is ignored', () => {
   session.recorder.confirmed.add(5)
   bringTo(sender, 5, ReplicaState.Comparing)
   sender.noteStateFrame(SlotSet.of([5]))
-  sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, high: 1, low: 1 }]))
+  sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, digest: { high: 1, low: 1 } }]))
   ;(session.out as FakeLink).hold()
   session.receivers.statusChanged()
   session.clock.advance(ACKNOWLEDGED_MS)
@@ -635,7 +643,7 @@ test('a status that may have changed is sent only if the primary can learn somet
   assert.not(isReported())
   bringTo(sender, 5, ReplicaState.Comparing)
   sender.noteStateFrame(SlotSet.of([5]))
-  sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, high: 1, low: 1 }]))
+  sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, digest: { high: 1, low: 1 } }]))
   assert.ok(isReported(), 'the same status, after a frame')
   assert.is(sender.state(5), ReplicaState.InSync)
 })
@@ -665,7 +673,13 @@ test('a replica that has not acknowledged for a second is not in sync', () => {
   const session = connected()
   bringTo(session.sender, 5, ReplicaState.InSync)
   session.sender.received(
-    encodeAck({ epoch: 1, sequence: 0, sentMs: 0, status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() } }),
+    encodeAck({
+      epoch: 1,
+      sequence: 0,
+      sentMs: 0,
+      memory: UNLIMITED,
+      status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() },
+    }),
   )
   const now = session.clock.now()
   assert.ok(session.sender.inSync(5, now + 999))

@@ -238,9 +238,9 @@ test('a turn scans a bounded number of entries, even if few of them are sent', (
   let looked = 0
   let most = 0
   copying.from.scanSlot = (slot, token, visit) =>
-    scan(slot, token, (read) => {
+    scan(slot, token, (read, accessMark) => {
       looked++
-      return visit(read)
+      return visit(read, accessMark)
     })
   copying.clock.observer = () => {
     most = Math.max(most, looked)
@@ -372,7 +372,7 @@ test('a message that is truncated within its entries is malformed', () => {
 })
 
 function message(...entries: readonly Buffer[]): Buffer {
-  const writer = new ByteWriter().u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u32(9).u16(5).u8(1).u32(entries.length)
+  const writer = new ByteWriter().u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u32(9).u16(5).u32(entries.length)
   for (const each of entries) writer.block(each)
   return writer.toBuffer()
 }

@@ -63,16 +63,16 @@ test('an assigned copy is compared first: it is sent only if it differs after a 
     assert.equal(scene.sentTo, [])
     if (isEqual) scene.compared(LATER, true)
     else scene.filled(LATER, false)
-    assert.ok(scene.table.isInSync(SLOT))
+    assert.is(scene.table.isInSync(SLOT), isEqual)
     assert.equal(scene.review(3).sentTo, isEqual ? [] : ['other'])
   }
 })
 
-test('a copy with entries that its owner has removed is sent as a mirror', () => {
+test('a copy with entries that its owner has removed is not sent to the owner', () => {
   const scene = new Scene().streamed(EARLIER, 'v')
   scene.isAssigned = true
   scene.filled(EARLIER, false)
-  assert.equal(scene.review(3).sentTo, ['one, mirrored'])
+  assert.equal(scene.review(3).sentTo, [])
 })
 
 test('the copy of a deposed primary is sent to the owner, and again to the next one if the process changes', () => {
@@ -140,7 +140,7 @@ test('a large copy counts as deleted at once, and its entries are removed in sev
 })
 
 const USES: readonly (readonly [string, (scene: Scene) => void])[] = [
-  ['an entry arrives', (scene) => scene.localReplicas.apply(entry(`{${KEY}}news`, 'w', 200, 0, 'other'), SLOT)],
+  ['an entry arrives', (scene) => scene.localReplicas.merge(entry(`{${KEY}}news`, 'w', 200, 0, 'other'), SLOT)],
   ['this member begins a failover', (scene) => scene.table.beginFailover(SLOT)],
   ['this member becomes primary', (scene) => scene.table.take(SLOT, term('me', 150))],
 ]
@@ -159,7 +159,7 @@ for (const [what, use] of USES) {
 test('a copy that was not removed completely because an entry arrived is deleted later', () => {
   const scene = large(4 * DELETED_ENTRIES_PER_TURN)
   const arriving = entry(`{${KEY}}news`, 'w', 200, 0, 'other')
-  removals(scene, (times) => times === 2 && scene.localReplicas.apply(arriving, SLOT))
+  removals(scene, (times) => times === 2 && scene.localReplicas.merge(arriving, SLOT))
   scene.copyMerge.review()
   scene.pass(500)
   assert.ok(scene.table.hasCopy(SLOT))

@@ -65,7 +65,7 @@ class Scene {
     return new FailoverFetch(context, {
       replicas: { snapshotSender: () => snapshots },
       watermarks: { discardBelowWatermark: () => 0, hasMissedWatermark: () => false },
-      localReplicas: { apply: () => 'applied' },
+      localReplicas: { merge: () => 'applied' },
     })
   }
 }

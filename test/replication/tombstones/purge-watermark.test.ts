@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
+import { Discards } from '../../../src/replication/core/discards.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
 import { WatermarkTable } from '../../../src/replication/core/watermark-table.ts'
 import type { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
@@ -28,6 +29,7 @@ class Scene {
   readonly store = newStore()
   readonly table = newTable()
   readonly known = new WatermarkTable()
+  readonly discards: Discards = new Discards(this)
   readonly streams = new SlotStreams(this)
   readonly watermarks: PurgeWatermarks
   /** The replica, and the time of its last acknowledgement. */
