@@ -169,7 +169,7 @@ test('without anti-entropy, the copies stay different', () => {
   }
 })
 
-test('a newer entry of a replica is merged into the primary and replicated from there', () => {
+test('an entry that a replica did not get from any primary is replaced, even if it is newer', () => {
   const run = filled(3)
   const key = keyOf(7)
   const slot = slotOf(key)
@@ -179,15 +179,15 @@ test('a newer entry of a replica is merged into the primary and replicated from 
   const newer = stored.copy().setValue(Buffer.from('newer'))
   newer.setVersion(stored.ms + 1, 0, 'jackdaw-0')
   store.apply(newer, newer.ms, slot)
-  // A round of comparisons, a snapshot and a merge.
+  // A round of comparisons, and a snapshot.
   run.clock.advance(20_000)
-  assert.is(differing(run), 0)
+  assert.is(run.disagreement(), null)
   let value: string | undefined
   get(run.instance('jackdaw-1'), 'key-7', (_error, read) => {
     value = read
   })
   run.clock.advance(100)
-  assert.is(value, 'newer')
+  assert.is(value, 'value-7')
   run.close()
 })
 
@@ -220,9 +220,12 @@ test('an entry that only one copy has is kept until it is merged, however long t
     })
     run.network.joinAll()
     run.clock.advance(30_000)
-    assert.ok(differing(run) > 20, `${differing(run)} slots wait`)
+    const waiting = sum(run, ({ node }) => node.stats().replication.replicaSlotsOutOfSync)
+    assert.ok(waiting > 20, `${waiting} slots wait`)
     Object.defineProperty(SnapshotSender.prototype, 'isOpen', isOpen)
-    run.runUntil(() => differing(run) === 0, 60_000, 'all copies to be equal', 500)
+    // A review, and the merges.
+    run.clock.advance(10_000)
+    run.untilAgreed()
     let open = KEYS
     for (let i = 0; i < KEYS; i++) {
       get([...run.instances.values()][i % 3] as Instance, `key-${i}`, (error, value) => {

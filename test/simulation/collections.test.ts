@@ -65,14 +65,14 @@ test('one SADD to a set of 100,000 members sends less than 200 bytes, and the re
   run.close()
 })
 
-test('a replica without the previous version gets the whole value', () => {
+test('a replica without the previous version gets a snapshot', () => {
   const { run, primary, replica } = withSet(1000)
   const { store } = replica.node.internals
   const [key, stored] = [Buffer.from(KEY), new Entry()]
   assert.ok(store.peek(key, 0, key.length, stored) && store.drop(key, 0, key.length, stored))
   assert.is(execute(run, primary, SetCommand.Add, ['member:new']), 1)
-  // Too short for the comparison of copies.
-  run.clock.advance(50)
+  run.clock.advance(1000)
+  assert.is(replica.node.stats().replication.differedTotal, 0, 'the background comparison found it first')
   run.kill(primary.name)
   assert.is(execute(run, replica, SetCommand.Length), 1001)
   run.close()

@@ -1,15 +1,17 @@
 /**
  * Full members that may not evict. A primary refuses the writes that a replica has no room for. A
- * replica that gets one all the same does not acknowledge it, and is not in sync. It receives
+ * replica that cannot store one does not acknowledge it, and gives up the copy. It receives
  * snapshots with a back-off, and catches up when it has memory again. If a full primary cannot
  * store an entry of a merge, the sender keeps it.
  */
 import '../support/few-slots.ts'
+import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
+import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
 import { ask, askTransaction, deleteOf, setOf } from '../support/operations.ts'
@@ -27,6 +29,8 @@ interface Scenario {
   readonly keys: readonly string[]
   /** By key: the error's code, or `done`. */
   readonly answers: ReadonlyMap<string, string>
+  /** The keys that the small member has stored, even if it has given up their copy since. */
+  readonly applied: ReadonlySet<string>
 }
 
 /**
@@ -38,7 +42,16 @@ function overfilled(): Scenario {
   const large = run.start('jackdaw-0')
   const small = run.start('jackdaw-1')
   run.untilReady()
-  small.node.internals.store.setMaxMemory(8 * MIB)
+  const { store } = small.node.internals
+  store.setMaxMemory(8 * MIB)
+  // As if `MAX_OVERDRAFT_BYTES` were used up.
+  const applied = new Set<string>()
+  const apply = store.apply.bind(store)
+  store.apply = (entry, ...others) => {
+    if (!entry.tombstone && store.freeBytes < entry.bytes) return 'full'
+    applied.add(entry.keyBytes().toString())
+    return apply(entry, ...others)
+  }
   const keys: string[] = []
   const answers = new Map<string, string>()
   for (let i = 0; keys.length < WRITES; i++) {
@@ -50,7 +63,7 @@ function overfilled(): Scenario {
     )
   }
   run.clock.advance(10_000)
-  return { run, large, small, keys, answers }
+  return { run, large, small, keys, answers, applied }
 }
 
 function has(instance: Instance, key: string): boolean {
@@ -174,11 +187,11 @@ test('a primary refuses scripts that store values once they have taken a replica
 })
 
 test('a full replica acknowledges only what it stored, is out of sync, gets snapshots with a back-off, and catches up when memory is free', () => {
-  const { run, large, small, keys, answers } = overfilled()
+  const { run, large, small, keys, answers, applied } = overfilled()
   assert.is(answers.size, WRITES)
   const confirmed = keys.filter((key) => answers.get(key) === 'done')
   assert.ok(confirmed.length > 100 && confirmed.length < WRITES - 50, `${confirmed.length} confirmed`)
-  for (const key of confirmed) assert.ok(has(small, key), `${key} was acknowledged but is missing`)
+  for (const key of confirmed) assert.ok(applied.has(key), `${key} was acknowledged but not stored`)
   for (const key of keys) if (answers.get(key) === 'NOT_CONFIRMED') assert.ok(has(large, key), `${key} was written`)
   for (const code of answers.values()) assert.ok(['done', 'NOT_CONFIRMED', 'NO_REPLICAS'].includes(code), code)
 
@@ -263,6 +276,14 @@ for (const policy of ['noeviction', 'volatile-lru'] as const) {
   })
 }
 
+/** The slot table of a member, which is private. */
+function tableOf({ node }: Instance): SlotTable {
+  const isInSync = mock.method(SlotTable.prototype, 'isInSync')
+  node.internals.replication.isInSync(0)
+  isInSync.mock.restore()
+  return isInSync.mock.calls[0]?.this as SlotTable
+}
+
 /** A replica has the key `only`, for which its primary has had no memory for two minutes. */
 function refusedMerge() {
   const run = cluster({ nodes: 2, seed: 3, replicas: 1, node: { evictionPolicy: 'noeviction' } })
@@ -294,6 +315,10 @@ function refusedMerge() {
     .setValue(Buffer.from(VALUE))
     .setVersion(spacious.clock.wallMs() + 15_000, 0, 'jackdaw-1')
   assert.is(spacious.node.internals.store.apply(entry, spacious.clock.wallMs(), slot), 'applied')
+  // As if the entry came from a former primary.
+  const table = tableOf(spacious)
+  table.markMerged(slot, 'none')
+  table.markOutOfSync(slot)
   run.clock.advance(120_000)
   assert.ok(has(spacious, only), 'the primary never had it')
   assert.not(has(full, only))
@@ -338,7 +363,7 @@ test('full members become ready after all have restarted, although some replicas
     set(primary, `key-${i}`, VALUE.slice(0, 6000), (error) => error ?? stored.push(`key-${i}`))
   }
   run.clock.advance(10_000)
-  assert.is.not(run.disagreement(), null, 'some replicas are incomplete')
+  assert.ok([...run.instances.values()].every(({ node }) => node.internals.store.isOverLimit))
   for (const name of names) run.kill(name)
   for (const name of names) run.start(name)
   run.untilReady()
