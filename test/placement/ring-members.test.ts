@@ -162,4 +162,36 @@ test('the grace period is configurable', () => {
   assert.equal(ring.names(5), ['b'])
 })
 
+/** `b` and `c` have left the ring after their period. */
+function withOverdue(): RingMembers {
+  const ring = of('a', 'b', 'c')
+  ring.memberDown('b', 'stopped', 0)
+  ring.memberDown('c', 'stopped', 0)
+  ring.names(REJOIN_GRACE_MS - 1)
+  assert.equal(ring.overdue(), [])
+  assert.equal(ring.names(REJOIN_GRACE_MS), ['a'])
+  return ring
+}
+
+test('a member that has left the ring after its period is overdue until it returns', () => {
+  const ring = withOverdue()
+  assert.equal(ring.overdue(), ['b', 'c'])
+  ring.memberUp('b', false)
+  assert.equal(ring.overdue(), ['c'])
+})
+
+test('a member with a new name replaces the overdue ones, and a known member does not', () => {
+  const ring = withOverdue()
+  ring.memberUp('a', false)
+  assert.equal(ring.overdue(), ['b', 'c'])
+  ring.memberUp('new', false)
+  assert.equal(ring.overdue(), [])
+})
+
+test('a member that was scaled down is not overdue', () => {
+  const ring = withOverdue()
+  ring.setExpectedMembers((name) => name === 'c')
+  assert.equal(ring.overdue(), ['b'])
+})
+
 test.run()
