@@ -26,6 +26,7 @@ export const ALSO_QUICK = [
   'test/simulation/changes.test.ts',
   'test/simulation/collections.test.ts',
   'test/simulation/copies.test.ts',
+  'test/simulation/full-store.test.ts',
   'test/simulation/merge-crash.test.ts',
   'test/simulation/partition.test.ts',
   'test/simulation/topology.test.ts',
