@@ -94,7 +94,7 @@ test('after a partition heals, all members agree and all copies are equal', () =
   run.close()
 })
 
-test('a replica that evicts entries is not sent them again and again', () => {
+test('a primary evicts for a smaller replica, and sends it no snapshots afterwards', () => {
   // Both members have all slots, and one of them is too small for that.
   const run = cluster({ nodes: 2, seed: 4, replicas: 1 })
   run.start('jackdaw-0')
@@ -112,12 +112,12 @@ test('a replica that evicts entries is not sent them again and again', () => {
     if (written % 10 === 0) run.clock.advance(20)
   }
   run.clock.advance(20_000)
-  assert.ok(small.node.stats().store.evictedTotal > 50, `${small.node.stats().store.evictedTotal} evictions`)
-  const before = small.node.stats().store.evictedTotal
-  run.clock.advance(600_000)
-  // The replica tests every five minutes whether it has enough memory again.
-  const more = small.node.stats().store.evictedTotal - before
-  assert.ok(more <= before / 10, `${more} more entries were evicted`)
+  const { evictedTotal } = large.node.stats().store
+  assert.ok(evictedTotal > 50, `${evictedTotal} evictions`)
+  run.clock.advance(60_000)
+  assert.is(large.node.stats().store.evictedTotal, evictedTotal)
+  assert.is(large.node.stats().replication.snapshotEntriesTotal, 0)
+  assert.is(small.node.stats().store.entries, written - evictedTotal)
   run.close()
 })
 

@@ -110,6 +110,7 @@ test('a rolling update of a full cache without writes loses no key', () => {
   scene.write(keys)
   const stored = scene.stored(keys)
   assert.ok(stored.length > 0.8 * CAPACITY && stored.length < keys.length, `${stored.length} keys`)
+  scene.assertHealthy()
   scene.roll()
   scene.run.untilAgreed()
   assert.is(scene.stored(stored).length, stored.length)
