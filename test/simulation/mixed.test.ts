@@ -58,9 +58,9 @@ const NEXT: readonly Rewrite[] = [
   // A new frame after every entry, and a new field at the end of two frames.
   {
     file: 'replication/stream/frames.ts',
-    find: '    encodeEntry(this.#writer, entry)\n    this.#end(at)\n',
+    find: '(FrameType.Entry)\n    encodeEntry(this.#writer, entry)\n    this.#end(at)\n',
     replace:
-      "    encodeEntry(this.#writer, entry)\n    this.#end(at)\n    const more = this.#begin(200)\n    this.#writer.text('spare')\n    this.#end(more)\n",
+      "(FrameType.Entry)\n    encodeEntry(this.#writer, entry)\n    this.#end(at)\n    const more = this.#begin(200)\n    this.#writer.text('spare')\n    this.#end(more)\n",
   },
   {
     file: 'replication/stream/frames.ts',
