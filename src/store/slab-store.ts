@@ -101,6 +101,7 @@ const TAG_STEPS = 256
 export class SlabStore implements Store {
   log: StoreLog | null = null
   growthBytes = 0
+  readonly epochs: AccessEpochs = new AccessEpochs()
   readonly unit: AtomicUnit = new AtomicUnit()
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
@@ -108,7 +109,6 @@ export class SlabStore implements Store {
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
   readonly #advisor = new SizeAdvisor()
-  readonly #epochs = new AccessEpochs()
   readonly #onAccess: StoreOptions['onAccess']
   readonly #evictor: Evictor
   readonly #finder: BatchLookup
@@ -236,7 +236,7 @@ export class SlabStore implements Store {
     const before = records.lastAccessOf(address)
     const mark = this.#eviction.onRead(before, nowMs)
     records.setLastAccess(address, mark)
-    if (this.#epochs.isFirstAccess(before) && this.#eviction.scope !== 'none') this.#onAccess?.(entry, slot, mark)
+    if (this.epochs.isFirstAccess(before) && this.#eviction.scope !== 'none') this.#onAccess?.(entry, slot, mark)
   }
 
   touch(key: Buffer, start: number, end: number, nowMs: number): void {
@@ -346,7 +346,7 @@ export class SlabStore implements Store {
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
       this.growthBytes = this.#indexes.bytesFor(source) - oldBytes
-      if (old === 0) this.#epochs.onInsert(this.growthBytes / UNIT_BYTES, arena.limitUnits, nowMs)
+      if (old === 0) this.epochs.onInsert(this.growthBytes / UNIT_BYTES, arena.limitUnits, nowMs)
       this.#advisor.onWritten(hash)
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
@@ -589,7 +589,7 @@ export class SlabStore implements Store {
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
     this.#advisor.tick(nowMs)
-    this.#epochs.tick(nowMs)
+    this.epochs.tick(nowMs)
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)

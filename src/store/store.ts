@@ -27,6 +27,7 @@ import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
+import type { AccessEpochs } from './eviction/access-epochs.ts'
 import type { MissingKeys } from './missing-keys.ts'
 import type { TagRules } from './tag-rules.ts'
 
@@ -155,6 +156,9 @@ export interface Store {
    * this key, can be passed. O(1).
    */
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
+
+  /** Decide which reads are passed to `onAccess`. */
+  readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith'>
 
   /** Counts a read that another copy has served as an access. O(1). */
   touch(key: Buffer, start: number, end: number, nowMs: number): void

@@ -253,6 +253,7 @@ export const IGNORED_EVENTS: SenderEvents = {
   observerChanged: () => {},
   declined: () => {},
   evictionRequested: () => {},
+  epochReported: () => {},
   read: () => {},
 }
 

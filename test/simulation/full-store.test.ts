@@ -159,9 +159,9 @@ for (const [policy, change] of [
   }
 }
 
-test('a primary keeps its few hot keys while another primary fills the members through one slot', () => {
+test('primaries keep their few hot keys while another primary fills the members through one slot', () => {
   const scene = new Scene()
-  const hot = keysOf('hot', 60).filter((key) => scene.primaryOf(key) === scene.replicaOf('{tag}'))
+  const hot = keysOf('hot', 60).filter((key) => scene.primaryOf(key) !== scene.primaryOf('{tag}'))
   scene.write(hot)
   const writes = scene.write(keysOf('{tag}', 2 * CAPACITY), {}, () => scene.read(hot, 'primary'))
   assert.equal(statesOf(writes), ['done'])

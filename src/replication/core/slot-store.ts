@@ -29,6 +29,7 @@ export interface SlotStore {
   isEvictable(entry: Entry): boolean
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number
   victimSlot(slots: SlotSet, nowMs: number): number
+  readonly epochs: { readonly previousMs: number; keepUpWith(previousMs: number, nowMs: number): void }
   touch(key: Buffer, start: number, end: number, nowMs: number): void
   setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
   readonly isOverLimit: boolean

@@ -56,13 +56,14 @@ export class MemoryPressure {
 
   /** For the next acknowledgement. O(1). */
   get report(): MemoryReport {
-    const { freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
+    const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
     const evictableBytes = roomBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
       roomBytes,
       snapshotBytes: this.#freeBytes + Math.max(0, this.#excessBytes - evictableBytes),
       isOverLimit,
+      previousEpochMs: epochs.previousMs,
     }
   }
 

@@ -130,6 +130,7 @@ export class Replicas {
       observerChanged: () => this.#observersChanged(),
       declined: (replica) => this.#snapshots.get(replica)?.failAll(),
       evictionRequested: (replica, bytes) => this.#evictions.requestedBy(replica, bytes),
+      epochReported: (previousMs) => store.epochs.keepUpWith(previousMs, hybrid.physicalMs()),
       read: (buffer, start, end) => store.touch(buffer, start, end, hybrid.physicalMs()),
     })
     this.#senders.set(peer.name, sender)

@@ -5,7 +5,7 @@
  * window of TCP. The primary subtracts what the later messages will add, and adds what they free.
  */
 
-/** In bytes. The numbers may be negative. */
+/** The numbers of bytes may be negative. */
 export interface MemoryReport {
   /** Can be added without an eviction. */
   readonly freeBytes: number
@@ -15,6 +15,8 @@ export interface MemoryReport {
   readonly snapshotBytes: number
   /** See `Store.isOverLimit`. */
   readonly isOverLimit: boolean
+  /** When the previous access epoch began, in ms since 1970. */
+  readonly previousEpochMs: number
 }
 
 /** The sums of all changes up to a position of the stream, in bytes. */
@@ -29,6 +31,7 @@ export const UNLIMITED: MemoryReport = {
   roomBytes: Number.POSITIVE_INFINITY,
   snapshotBytes: Number.POSITIVE_INFINITY,
   isOverLimit: false,
+  previousEpochMs: 0,
 }
 
 export class ReplicaMemory {

@@ -113,6 +113,8 @@ export interface SenderEvents {
   declined(sender: ReplicationSender): void
   /** The replica is short of memory. */
   evictionRequested(sender: ReplicationSender, bytes: number): void
+  /** See `MemoryReport.previousEpochMs`. */
+  epochReported(previousMs: number): void
   /** The replica has served a read of the key `buffer[start, end)`. */
   read(buffer: Buffer, start: number, end: number): void
 }
@@ -564,6 +566,7 @@ export class ReplicationSender {
     this.lastAckMs = this.#clock.now()
     this.#echo = Math.max(this.#echo, ack.sentMs)
     this.memory.reported(ack.memory)
+    if (this.slots.size > 0) this.#events.epochReported(ack.memory.previousEpochMs)
     if (!this.#resumed) {
       this.#resumed = true
       this.#sentSequence = Math.max(sequence, this.#ackedSequence)

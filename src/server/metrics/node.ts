@@ -61,7 +61,11 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Memory limit of the store. Above it, entries are evicted.',
     ({ store }) => store.maxBytes,
   )
-  counter('evictions_total', 'Entries that this member has evicted as their primary. Its replicas do not count them.', ({ store }) => store.evictedTotal)
+  counter(
+    'evictions_total',
+    'Entries that this member has evicted as their primary. Its replicas do not count them.',
+    ({ store }) => store.evictedTotal,
+  )
   counter('expired_total', 'Entries removed because their time to live was over.', ({ store }) => store.expiredTotal)
 
   metrics.gauge(

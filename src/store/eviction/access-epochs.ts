@@ -3,12 +3,15 @@
  *
  * Eviction needs the time of the last read only roughly, compared with the time in which the store
  * is replaced. So only the first read of an entry in each epoch is reported. An epoch ends when new
- * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`.
+ * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. It also ends if it
+ * began before the previous epoch of another copy, whose store is replaced faster.
  */
 import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'
 
 export class AccessEpochs {
+  /** When the previous epoch began, in ms since 1970. */
+  previousMs = 0
   #beganMs = 0
   #insertedUnits = 0
 
@@ -22,11 +25,17 @@ export class AccessEpochs {
     if (this.#insertedUnits >= limitUnits * EPOCH_SHARE) this.#begin(nowMs)
   }
 
+  /** `previousMs` is that of another member. */
+  keepUpWith(previousMs: number, nowMs: number): void {
+    if (this.#beganMs < Math.min(previousMs, nowMs)) this.#begin(nowMs)
+  }
+
   tick(nowMs: number): void {
     if (Math.abs(nowMs - this.#beganMs) >= MAX_EPOCH_MS) this.#begin(nowMs)
   }
 
   #begin(nowMs: number): void {
+    this.previousMs = this.#beganMs
     this.#beganMs = nowMs
     this.#insertedUnits = 0
   }

@@ -235,7 +235,13 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
       refused: fc.option(slotSets),
       declined: fc.option(slotSets),
       memory: fc.record(
-        { freeBytes: fc.integer(), roomBytes: fc.integer(), snapshotBytes: fc.integer(), isOverLimit: fc.boolean() },
+        {
+          freeBytes: fc.integer(),
+          roomBytes: fc.integer(),
+          snapshotBytes: fc.integer(),
+          previousEpochMs: fc.nat(),
+          isOverLimit: fc.boolean(),
+        },
         { noNullPrototype: true },
       ),
       evictBytes: fc.nat(),

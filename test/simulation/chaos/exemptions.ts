@@ -344,7 +344,9 @@ export class Exemptions {
       // In a blackout, the volumes keep the copies.
       if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
     }
-    return this.#hadNoRoom(history.slot, { fromMs: change.atMs, toMs: seen.toMs }) ? 'no room' : this.#lostEviction(lack)
+    return this.#hadNoRoom(history.slot, { fromMs: change.atMs, toMs: seen.toMs })
+      ? 'no room'
+      : this.#lostEviction(lack)
   }
 
   /**
