@@ -17,8 +17,8 @@
  *
  * The order is approximate: of a few random entries, the most evictable one is removed.
  */
+import type { EvictionPolicy } from '../../lib/eviction-policies.ts'
 import { GRACE_SHARE } from '../options.ts'
-import type { EvictionPolicy } from '../store.ts'
 import { GhostTable } from './ghost-table.ts'
 import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 
