@@ -524,11 +524,13 @@ export class Replication {
     this.#expectMerge()
     this.#lostSlots.memberPresent(peer)
     this.#replicas.memberPresent(peer)
+    this.#fence.onStreamsChanged()
   }
 
   memberGone(name: string): void {
     this.#watermarks.onMemberGone(name)
     this.#replicas.memberGone(name)
+    this.#fence.onStreamsChanged()
     this.#routingTables.forget(name)
     this.#tagRules.forget(name)
     this.#failover.markDirty()
@@ -766,8 +768,14 @@ export class Replication {
   ): PeerLinkEvents {
     sender?.opened(link)
     return closeOnMalformed(link, this.#context.logger, {
-      message: (message) => sender?.received(message),
-      closed: () => sender?.linkClosed(link),
+      message: (message) => {
+        sender?.received(message)
+        this.#fence.onStreamsChanged()
+      },
+      closed: () => {
+        sender?.linkClosed(link)
+        this.#fence.onStreamsChanged()
+      },
     })
   }
 

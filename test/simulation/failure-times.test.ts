@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { TRANSFER_BATCH_SLOTS } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 
@@ -89,6 +90,27 @@ test('a firewall that rejects all TCP connections does not end a member that ans
     run.network.reset(from, to)
   })
   assert.equal(statesWithin(run, 5000), ['alive'])
+  run.close()
+})
+
+test('a member whose streams were reset during a short stall is no second primary', () => {
+  const run = started(3)
+  const victim = run.instance(VICTIM)
+  const slot = Array.from({ length: SLOT_COUNT }, (_, i) => i).find((i) => victim.node.isPrimary(i)) as number
+  const executors = (): string[] =>
+    [...run.instances.values()].filter(({ node }) => node.internals.replication.executes(slot)).map(({ name }) => name)
+  victim.clock.pause()
+  eachLink(run, others(run), (from, to) => {
+    run.network.refuseConnections(from, to)
+    run.network.reset(from, to)
+  })
+  run.clock.advance(400)
+  victim.clock.resume()
+  for (let ms = 0; ms < 3000; ms += 10) {
+    run.clock.advance(10)
+    assert.is(executors().length, 1, `${executors()} after ${ms} ms`)
+  }
+  assert.is.not(executors()[0], VICTIM)
   run.close()
 })
 

@@ -6,6 +6,10 @@
  * its slots were taken over. It asks the others for their terms, and continues when all have
  * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
  * twice: when the silence is noticed, and when it ends, because only then can the others respond.
+ *
+ * If the streams to all other members have broken, these may find the ports of this member closed
+ * and declare it dead within 100 ms. So it is fenced at once, until a stream is open again and it
+ * has asked, or until it has declared the others dead.
  */
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
@@ -15,7 +19,7 @@ import type { Failover } from './failover.ts'
 
 export class Fence {
   readonly #context: Context
-  readonly #replicas: Pick<Replicas, 'heardMs'>
+  readonly #replicas: Pick<Replicas, 'heardMs' | 'cutOffFrom'>
   readonly #failover: Pick<Failover, 'query' | 'cancelAll'>
   #lastTickMs: number
   /** End of the last pause. */
@@ -23,9 +27,15 @@ export class Fence {
   #untilMs = 0
   #silent = false
   #silentSinceMs = 0
+  /** Since when all streams have been broken, in ms of the clock. `null` while one is open. */
+  #cutOffSinceMs: number | null = null
   #hasLeft = false
 
-  constructor(context: Context, replicas: Pick<Replicas, 'heardMs'>, failover: Pick<Failover, 'query' | 'cancelAll'>) {
+  constructor(
+    context: Context,
+    replicas: Pick<Replicas, 'heardMs' | 'cutOffFrom'>,
+    failover: Pick<Failover, 'query' | 'cancelAll'>,
+  ) {
     this.#context = context
     this.#replicas = replicas
     this.#failover = failover
@@ -38,12 +48,32 @@ export class Fence {
    */
   get isFenced(): boolean {
     const { clock, table } = this.#context
-    return this.wasPaused || clock.turn() < this.#untilMs || (this.#hasLeft && table.activeSlots.size > 0)
+    if (this.wasPaused || clock.turn() < this.#untilMs) return true
+    return (this.#hasLeft || this.#cutOffSinceMs !== null) && table.activeSlots.size > 0
   }
 
   /** This member tells the others that it has left. They take over all slots without asking it. */
   onLeft(): void {
     this.#hasLeft = true
+  }
+
+  /** A stream may have broken or be open again, or a member is gone. */
+  onStreamsChanged(): void {
+    const { clock, logger, routesChangedSoon } = this.#context
+    const sinceMs = this.#cutOffSinceMs
+    const broken = this.#replicas.cutOffFrom()
+    // A single other member has no second witness, so it waits for a suspicion.
+    if (sinceMs === null && broken >= 2) {
+      this.#cutOffSinceMs = clock.now()
+      this.#failover.cancelAll()
+      if (this.isFenced) logger.warn({}, 'all streams have broken: fenced until a peer responds or all are dead')
+    } else if (sinceMs !== null && broken === 0) {
+      this.#cutOffSinceMs = null
+      routesChangedSoon()
+      if (!Number.isFinite(this.#replicas.heardMs())) return
+      const awayMs = ISOLATED_MS + clock.now() - sinceMs
+      this.#raise(clock.now(), awayMs, {}, 'a stream is open again: fenced until peers confirm ownership')
+    }
   }
 
   /** Whether the process was just paused, so that the requests read now have an unknown age. */

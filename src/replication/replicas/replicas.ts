@@ -95,6 +95,12 @@ export class Replicas {
     return lastMs
   }
 
+  /** The number of live members if no stream to them is open and one has been. Otherwise 0. */
+  cutOffFrom(): number {
+    for (const sender of this.#senders.values()) if (sender.isOpen) return 0
+    return Number.isFinite(this.heardMs()) ? this.#senders.size : 0
+  }
+
   /** Period of heartbeats in ms. It grows with the cluster, so that their number does not. */
   get quietBeatMs(): number {
     return QUIET_BEAT_MS * Math.max(1, Math.ceil(this.#senders.size / MEMBERS_PER_QUIET_BEAT))

@@ -21,6 +21,7 @@ interface Scene {
   /** Whether peers acknowledge continuously. Otherwise they last did so at `lastAckMs`. */
   acknowledging: boolean
   lastAckMs: number
+  cutOffFrom: number
   queries: number
   response: (missing?: number) => void
   tickFor(ms: number): void
@@ -31,7 +32,7 @@ function scene(): Scene {
   const clock = new FakeClock()
   const slots = new SlotSet()
   slots.add(7)
-  const table = { primarySet: () => slots, adopt: () => {} }
+  const table = { primarySet: () => slots, activeSlots: slots, adopt: () => {} }
   const view = { ring: { names: ['a', 'b'] } }
   const parts = { checkpoints: { holdAll: () => {} }, view: () => view, routesChangedSoon: () => {} }
   const context = { clock, logger: SILENT, table, ...parts } as unknown as Context
@@ -39,7 +40,7 @@ function scene(): Scene {
     clock,
     fence: new Fence(
       context,
-      { heardMs: () => (made.acknowledging ? clock.now() : made.lastAckMs) },
+      { heardMs: () => (made.acknowledging ? clock.now() : made.lastAckMs), cutOffFrom: () => made.cutOffFrom },
       {
         query: (_slots, _timeoutMs, done) => {
           made.queries++
@@ -50,6 +51,7 @@ function scene(): Scene {
     ),
     acknowledging: true,
     lastAckMs: Number.NEGATIVE_INFINITY,
+    cutOffFrom: 0,
     queries: 0,
     response: () => {},
     tickFor: (ms) => {
@@ -165,6 +167,20 @@ test('there is no query if no peer has ever acknowledged anything, or if the sil
   s.tickFor(5_000)
   assert.is(s.fence.isFenced, false)
   assert.is(s.queries, 1)
+})
+
+test('a member whose streams are all broken is fenced until one is open and the peers have responded', () => {
+  const s = scene()
+  const cutOffFrom = (members: number): boolean => {
+    s.cutOffFrom = members
+    s.fence.onStreamsChanged()
+    s.tickFor(TICK_MS)
+    return s.fence.isFenced
+  }
+  assert.not(cutOffFrom(1), 'one peer cannot declare it dead at once')
+  assert.equal([cutOffFrom(2), cutOffFrom(1), cutOffFrom(0)], [true, true, true])
+  s.response()
+  assert.not(s.fence.isFenced)
 })
 
 test.run()
