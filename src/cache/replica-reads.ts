@@ -83,6 +83,8 @@ export class ReplicaReads {
     const { calls, clock, ownership } = this.#context
     const { neighbours, distant } = this.#clusterInfo.zones()
     if (neighbours.length === 0 || (primary !== null && !distant.has(primary))) return null
+    // A primary that has to wait has not recorded its own writes, which a copy may lack.
+    if (ownership.isPrimary(slot)) return null
     if (this.limitElsewhereMs(operation, slot) < MIN_NEARBY_STALE_MS) return null
     for (let i = 0; i < neighbours.length; i++) {
       const name = neighbours[(slot + i) % neighbours.length] as string
