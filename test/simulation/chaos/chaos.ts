@@ -139,10 +139,11 @@ function runSeed(seed: number, print: boolean): Outcome {
           done()
         })
       }
+      // First, because the recovery of a full store can evict entries.
+      timeline.started(instance)
       volumes?.started(instance)
       ownership.started(instance)
       writers?.started(instance)
-      timeline.started(instance)
       history.started(instance)
       data.started(instance)
       streams.started(instance)
