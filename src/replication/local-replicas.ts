@@ -126,7 +126,7 @@ export class LocalReplicas implements ReceiverEvents {
     if (passesOn) return outcome
     if (isLate && outcome === 'applied') {
       // The owner may lack the entry, and the former primary may end before its own merge.
-      if (!sameProcess(table.term(slot)?.from ?? null, receiver.peer)) table.markMerged(slot, 'none')
+      if (!isPassedOn(receiver.peer, entry, table.term(slot))) table.markMerged(slot, 'none')
       this.#markStale(slot)
     } else if (!isLate && outcome === 'stale' && !store.isInvalidated(entry)) this.#markStale(slot)
     return outcome
@@ -162,7 +162,7 @@ export class LocalReplicas implements ReceiverEvents {
     // The store needs no value to hide the entry.
     if (store.isInvalidated(entry)) return this.#applyWrite(receiver, entry, slot) === 'full' ? slot : -1
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
-      // The copy was given up, or comes from another primary.
+      // The previous version is missing: the copy was given up, or has missed writes.
       if (!isLate) this.#markStale(slot)
       return slot
     }
@@ -201,15 +201,18 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
-    const { discards, table } = this.#context
+    const { discards, store, table } = this.#context
     const streams = this.#streams
-    if (streams.of(slot) !== receiver || table.role(slot) !== Role.None) return false
     // A copy can be in sync through a transfer that its primary has not heard of.
-    if (table.isInSync(slot)) return false
-    if (isFirst) this.#beginSnapshot(slot)
-    if (streams.declined.has(slot)) return false
-    const mustWait = discards.isPending(slot) || (streams.differing.has(slot) && table.needsMerge(slot))
-    if (!mustWait && this.#parts.pressure.admitsSnapshot(slot)) return true
+    if (streams.of(slot) !== receiver || table.isInSync(slot)) return false
+    if (isFirst) streams.declined.delete(slot)
+    else if (streams.declined.has(slot)) return false
+    if (table.role(slot) === Role.None && this.#parts.pressure.admitsSnapshot(slot)) {
+      if (isFirst) this.#discardReplaced(slot)
+      // A full store cannot keep the outdated entries beside the new ones.
+      if (streams.stale.has(slot) && store.freeBytes <= 0) streams.differing.add(slot)
+      if (!discards.isPending(slot) && !streams.differing.has(slot)) return true
+    }
     streams.decline(slot)
     return false
   }
@@ -218,10 +221,9 @@ export class LocalReplicas implements ReceiverEvents {
    * Discards the entries that the snapshot replaces. A large copy is kept for a first attempt: it
    * often only lacks entries, and it may be needed before the snapshot is complete.
    */
-  #beginSnapshot(slot: number): void {
+  #discardReplaced(slot: number): void {
     const { checkpoints, store, table } = this.#context
     const streams = this.#streams
-    streams.declined.delete(slot)
     if (table.restored.has(slot)) {
       checkpoints.discardRestored(slot)
       this.#parts.watermarks.discardBelowWatermark(slot)
@@ -338,7 +340,8 @@ export class LocalReplicas implements ReceiverEvents {
           if (table.term(slot)?.name !== receiver.peer.name) others.add(slot)
           // A copy that is in sync through a transfer has missed the writes before this stream
           // began.
-        } else if (!fresh && !wasCovered && table.role(slot) === Role.None) table.markOutOfSync(slot)
+        } else if (!fresh && !wasCovered && table.role(slot) === Role.None && table.isInSync(slot))
+          this.#markStale(slot)
       }
     })
     if (others.size > 0)
@@ -354,7 +357,9 @@ export class LocalReplicas implements ReceiverEvents {
     table.adopt(slot, term)
     if (!sameTerm(table.term(slot), term)) return false
     // A transfer passes on all entries, also if its record has not arrived yet.
-    if (term.from !== undefined) table.copyTransferred(slot, term.from, term, false)
+    const [former, formerTerm] = [this.#streams.last(slot), this.#streams.lastTerm(slot)]
+    if (former !== null && formerTerm !== null && isPassedOn(former.peer, formerTerm, term))
+      table.copyTransferred(slot, former.peer, term, false)
     if (!table.needsMerge(slot) || store.slotEntries(slot) === 0) table.markMerged(slot, receiver.peer)
     else {
       this.#parts.watermarks.onDeposed(slot, receiver.peer)
@@ -524,4 +529,9 @@ export class LocalReplicas implements ReceiverEvents {
   refresh(slot: number): void {
     this.#streams.of(slot)?.refresh()
   }
+}
+
+/** Whether the owner of `term` has what `former` had at `stamp`, because of a transfer. */
+function isPassedOn(former: PeerIdentity, stamp: Stamp, term: Term | null): boolean {
+  return term?.from !== undefined && sameProcess(term.from, former) && compareStamps(stamp, term) < 0
 }

@@ -632,7 +632,7 @@ export class Replication {
     if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) this.#reviewWatermarks(nowMs)
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
-    this.#pressure.tick()
+    this.#pressure.tick(hasChanged)
     this.#tagRules.tick(nowMs)
     this.#changes.tick(nowMs)
     const isBeat = isDue(this.#replicas.quietBeatMs)
@@ -774,7 +774,7 @@ export class Replication {
       },
       closed: () => {
         sender?.linkClosed(link)
-        this.#fence.onStreamsChanged()
+        if (!this.#closed) this.#fence.onStreamsChanged()
       },
     })
   }

@@ -251,7 +251,6 @@ export const IGNORED_EVENTS: SenderEvents = {
   reset: () => {},
   followsOtherPrimary: () => {},
   observerChanged: () => {},
-  declined: () => {},
   evictionRequested: () => {},
   epochReported: () => {},
   read: () => {},

@@ -51,7 +51,7 @@ export class Evictions {
       leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
     const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
-    // A new expiry may use the reserve of the store.
+    // A value that does not grow is always admitted. The store has a reserve for a new expiry.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
     if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
@@ -74,9 +74,11 @@ export class Evictions {
     const { hybrid, store } = this.#context
     if (bytes > this.roomBytes(replicas)) return true
     let left = steps
-    for (const replica of replicas)
-      while (replica.freeBytes < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
+    for (const replica of replicas) {
+      // A replica that lacks more than this write needs asks all its primaries to evict.
+      while (Math.abs(replica.freeBytes) < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
         if (--left === 0) return false
+    }
     return true
   }
 

@@ -18,7 +18,7 @@ import { forEachRun, type RunEnd } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { Role } from '../core/slot-table.ts'
-import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE } from '../options.ts'
+import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE, TICK_MS } from '../options.ts'
 import type { ReplicationReceiver } from '../stream/receiver.ts'
 import type { MemoryReport } from '../stream/replica-memory.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -43,6 +43,7 @@ export class MemoryPressure {
   #obsoleteBytes = 0
   /** A write has used the headroom, and it has not been restored since. */
   #isRestoring = false
+  #measuredMs = Number.NEGATIVE_INFINITY
   #loggedMs = Number.NEGATIVE_INFINITY
   #closed = false
   readonly #roundLater: () => void
@@ -57,6 +58,7 @@ export class MemoryPressure {
   /** For the next acknowledgement. O(1). */
   get report(): MemoryReport {
     const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
+    // A snapshot waits for evictions, and exceeds the limit only as far as these cannot make room.
     const evictableBytes = roomBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
@@ -84,12 +86,17 @@ export class MemoryPressure {
   admitsSnapshot(slot: number): boolean {
     const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
     if (this.#isStandIn(slot)) {
-      // A second headroom, so that the copy does not yield to the next write.
-      const fits = roomBytes - yieldingBytes >= headroomBytes
-      if (fits) this.#filled.add(slot)
-      else this.#noteRefusal()
-      return fits
+      // Some room must remain, or the copy would yield to the next write.
+      if (roomBytes - yieldingBytes >= headroomBytes) {
+        this.#filled.add(slot)
+        return true
+      }
+      this.#noteRefusal()
+      // The other stand-ins would not fit either.
+      this.#streams.of(slot)?.decline(this.#yielding)
+      return false
     }
+    // Whether the copy is within the allowed excess once everything removable is gone.
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     this.giveUp(slot)
     return false
@@ -104,13 +111,14 @@ export class MemoryPressure {
     this.#noteRefusal()
     table.markIncomplete(slot)
     if (table.role(slot) === Role.None && !table.needsMerge(slot)) this.#streams.discard(slot, keepsStreamed)
+    if (!keepsStreamed) this.#streams.last(slot)?.refuse(slot)
     this.#streams.decline(slot)
   }
 
-  /** O(slots) if more than half of the memory is used. */
-  tick(): void {
+  /** `hasChanged`: slots, copies or members have changed lately. Then O(slots), else O(1). */
+  tick(hasChanged: boolean): void {
     const { store } = this.#context
-    this.#measure()
+    if (hasChanged || store.yieldingBytes + this.#obsoleteBytes > 0) this.#measure()
     if (store.freeBytes <= 0 || store.roomBytes < store.yieldingBytes) this.#roundLater()
   }
 
@@ -128,8 +136,8 @@ export class MemoryPressure {
 
   #round(): void {
     if (this.#closed) return
-    this.#measure()
-    const { store, table } = this.#context
+    const { clock, store, table } = this.#context
+    if (clock.now() - this.#measuredMs >= TICK_MS) this.#measure()
     const hasCopies = this.#evictable.size > table.primaries
     const wantedBytes = this.#isRestoring && hasCopies ? store.headroomBytes : 0
     const isShort = store.ownSlots.size < SLOT_COUNT && this.#freeBytes <= wantedBytes
@@ -177,15 +185,16 @@ export class MemoryPressure {
   #isStandIn(slot: number): boolean {
     const { self, table, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // The copy may be about to take over.
+    // A copy must stay if its primary is gone or leaving, or if it has entries to merge.
     if (primary === undefined || !view().isAvailable(primary) || table.needsMerge(slot)) return false
     return !view().isAssignedIfAllReturn(slot, self().name)
   }
 
   /** Sorts the slots by what can free their memory. */
   #measure(): void {
-    const { store, table, view } = this.#context
+    const { clock, store, table, view } = this.#context
     const streams = this.#streams
+    this.#measuredMs = clock.now()
     const obsolete = new SlotSet()
     this.#yielding = new SlotSet()
     this.#evictable.clear()
@@ -193,6 +202,7 @@ export class MemoryPressure {
       const end = streams.stale.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
       return table.copyRunEnd(from, end)
     }
+    // A store with much free memory needs no numbers.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRun(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)

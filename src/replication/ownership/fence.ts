@@ -62,7 +62,7 @@ export class Fence {
     const { clock, logger, routesChangedSoon } = this.#context
     const sinceMs = this.#cutOffSinceMs
     const broken = this.#replicas.cutOffFrom()
-    // A single other member has no second witness, so it waits for a suspicion.
+    // It takes two other members to declare this one dead without a suspicion.
     if (sinceMs === null && broken >= 2) {
       this.#cutOffSinceMs = clock.now()
       this.#failover.cancelAll()

@@ -134,7 +134,6 @@ export class Replicas {
       reset: () => this.markDirty(),
       followsOtherPrimary: () => clock.after(REFOLLOW_MS, () => this.markDirty()),
       observerChanged: () => this.#observersChanged(),
-      declined: (replica) => this.#snapshots.get(replica)?.failAll(),
       evictionRequested: (replica, bytes) => this.#evictions.requestedBy(replica, bytes),
       epochReported: (previousMs) => store.epochs.keepUpWith(previousMs, hybrid.physicalMs()),
       read: (buffer, start, end) => store.touch(buffer, start, end, hybrid.physicalMs()),

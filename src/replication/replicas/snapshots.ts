@@ -65,12 +65,6 @@ export class Snapshots {
     return finished.map(({ slot }) => slot)
   }
 
-  /** The replica has declined a snapshot. The others would meet the same lack of memory. */
-  failAll(): void {
-    for (const job of this.#jobs) if (this.#isCurrent(job)) this.#sender.snapshotFailed(job.slot)
-    this.#jobs.clear()
-  }
-
   close(): void {
     this.#jobs.clear()
   }

@@ -308,9 +308,9 @@ export interface StreamAck {
   readonly sentMs: number
   /** `null` if nothing has changed since the last one. */
   readonly status: ReplicaStatus | null
-  /** Slots with acknowledged writes that the replica has not stored. */
+  /** Slots with acknowledged writes that the replica has not stored, or has given up. */
   readonly refused?: SlotSet | null | undefined
-  /** Slots whose copy the replica has given up, or whose snapshot it has declined. */
+  /** Slots of which the replica takes no snapshot now. */
   readonly declined?: SlotSet | null | undefined
   /** The replica wants to learn of all changes of keys. */
   readonly observes?: boolean

@@ -47,7 +47,7 @@ import type { MemoryReport } from './replica-memory.ts'
 export interface ReceiverEvents {
   /** Entries with these keys follow, in this order. */
   lookUpBatch(batch: RequestBatch): void
-  /** Applies entry `i` of the batch. Returns its slot if there was no memory for it, else -1. */
+  /** Applies entry `i` of the batch. Returns its slot if the entry was not stored, else -1. */
   entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number
   /** Applies a change to the value of an entry. Returns the same as `entry`. */
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
@@ -227,10 +227,9 @@ export class ReplicationReceiver {
     this.#refusedOnLink.add(slot)
   }
 
-  /** Reports that this member has given up the copy, or takes no snapshot of it now. */
-  decline(slot: number): void {
-    this.#declined ??= new SlotSet()
-    this.#declined.add(slot)
+  /** Reports that this member takes no snapshot of these slots now. */
+  decline(slots: SlotSet): void {
+    this.#declined = slots.copy().addAll(this.#declined ?? slots)
     this.#ackSoon()
   }
 

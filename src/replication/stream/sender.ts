@@ -77,7 +77,7 @@ const ROUNDING_MS = 20
 
 /**
  * Why a wait ended. `held`: the replica has the write. `gone`: the replica or this member has
- * stopped. `void`: the stream began again, the replica had no memory, or it follows another owner.
+ * stopped. `void`: the stream began again, or the replica lacks the write or has another owner.
  */
 type Arrival = 'held' | 'gone' | 'void'
 
@@ -109,8 +109,6 @@ export interface SenderEvents {
   followsOtherPrimary(sender: ReplicationSender): void
   /** The member has begun or ceased to observe this one. */
   observerChanged(sender: ReplicationSender): void
-  /** The replica has given up a copy, or declined a snapshot. */
-  declined(sender: ReplicationSender): void
   /** The replica is short of memory. */
   evictionRequested(sender: ReplicationSender, bytes: number): void
   /** See `MemoryReport.previousEpochMs`. */
@@ -188,7 +186,7 @@ export class ReplicationSender {
   readonly incompleteSlots = new SlotSet()
   /** Slots that it has in sync. Must not be modified. */
   readonly inSyncSlots = new SlotSet()
-  /** By slot: number of snapshots in a row that the replica had no memory for. */
+  /** By slot: number of snapshots in a row that have not put the copy in sync. */
   readonly #failedSnapshots = new SlotNumbers()
   /** The next slot to compare in the background. */
   nextCompared = 0
@@ -575,11 +573,10 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
-    if (ack.refused) this.#onMissing(ack.refused)
-    if (ack.declined) {
-      this.#onMissing(ack.declined)
-      this.#events.declined(this)
-    }
+    for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
+    for (const slot of ack.declined ?? [])
+      if (this.state(slot) === ReplicaState.SendingSnapshot) this.snapshotFailed(slot)
+    if (ack.refused || ack.declined) this.#sentWhole.clear()
     this.#release(sequence, ack.refused ?? null)
     this.#pump()
     if (ack.evictBytes > 0) this.#events.evictionRequested(this, ack.evictBytes)
@@ -604,12 +601,6 @@ export class ReplicationSender {
     this.#reject('gone')
   }
 
-  /** The replica lacks entries of these slots that it was sent. */
-  #onMissing(slots: SlotSet): void {
-    for (const slot of slots) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
-    this.#sentWhole.clear()
-  }
-
   #release(sequence: number, refused: SlotSet | null): void {
     this.#ackedSequence = Math.max(this.#ackedSequence, sequence)
     let released = 0
@@ -625,7 +616,7 @@ export class ReplicationSender {
     for (const waiter of this.#ackWaiters) {
       if (waiter.sequence > this.#ackedSequence) break
       this.#ackWaiters.delete(waiter)
-      // The replica may have read the write without having memory for it.
+      // The replica may have read the write without storing it.
       waiter.done(refused?.has(waiter.slot) === true ? 'void' : 'held')
     }
   }

@@ -12,11 +12,11 @@ import type { Context } from '../core/context.ts'
 import type { ReplicationReceiver } from './receiver.ts'
 
 export class SlotStreams {
-  /** Copies that had no memory for an entry, or take no snapshot now, until the next one begins. */
+  /** Copies that ignore the rest of their present snapshot, or have lost entries since it began. */
   readonly declined = new SlotSet()
   /** Copies that are not in sync, and may have entries that their primary has removed. */
   readonly stale = new SlotSet()
-  /** Those of them that still differed after a snapshot. */
+  /** Stale copies that a snapshot could not repair without a discard. */
   readonly differing = new SlotSet()
   readonly #context: Pick<Context, 'discards' | 'store' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
@@ -69,10 +69,10 @@ export class SlotStreams {
     discards.begin(slot, ({ ms }) => ms < keptFromMs)
   }
 
-  /** Tells the primary that the copy lacks entries, and ignores the rest of its snapshot. */
+  /** Ignores the rest of the slot's snapshot, and tells the primary. */
   decline(slot: number): void {
     this.declined.add(slot)
-    this.last(slot)?.decline(slot)
+    this.last(slot)?.decline(SlotSet.of([slot]))
   }
 
   /** No stream covers the slot, and this member has no copy of another member's slot. */

@@ -69,9 +69,7 @@ export class EvictedKeys {
     return [...this.#apartMs.keys()].some((slot) => this.isPending(slot))
   }
 
-  /**
-   * This copy has evicted an entry or a tombstone. Returns whether some copy may have missed it.
-   */
+  /** This member has evicted an entry or a tombstone. Returns whether a copy may have missed it. */
   onEvicted(entry: Entry, slot: number): boolean {
     if (entry.ms < this.#sharedMs) return false
     if (!this.#merges.mayMerge && !this.#apartMs.has(slot) && this.#isAcknowledged(slot, entry.ms)) return false
@@ -79,7 +77,7 @@ export class EvictedKeys {
     return true
   }
 
-  /** Adds an entry that this copy or its primary has evicted. */
+  /** Adds an entry that the primary has evicted. */
   add(entry: Entry, slot: number): void {
     const bit = bitOf(entry)
     const at = slot * EVICTED_FILTER_BYTES + (bit >> 3)

@@ -7,7 +7,7 @@
  * it follows a primary, sends entries, or takes over. It keeps its tombstones, and the entries that
  * its present stream has brought: a temporary replica has confirmed them.
  *
- * While another member may have entries to merge, an entry that a copy evicts counts as a
+ * While another member may have entries to merge, an entry that the primary evicts counts as a
  * purged tombstone. If its primary has to give up the slot instead, see `evicted-keys.ts`.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
@@ -92,7 +92,7 @@ export class PurgeWatermarks {
     const { table, watermarks } = this.#context
     const purged = watermarks.of(slot)
     if (purged.ms < Math.max(this.#inSyncMs(slot), this.#syncedMs[slot] as number) || purged.ms === 0) return false
-    // The last entry of the stream may have been evicted here, and have raised the watermark.
+    // The eviction of the last entry of the stream may have raised the watermark.
     const position = table.isInSync(slot) ? this.#streams.of(slot)?.position : undefined
     return position === undefined || compareStamps(purged, position) > 0
   }
@@ -127,7 +127,7 @@ export class PurgeWatermarks {
     return this.#context.watermarks.raise(slot, version)
   }
 
-  /** This copy or its primary has evicted an entry. */
+  /** The primary has evicted an entry. Called on all copies. */
   onEvicted(version: Stamp, slot: number): void {
     const { checkpoints, store } = this.#context
     if (store.log !== null) checkpoints.onEvicted(slot, version, this.#inSyncMs(slot))

@@ -3,8 +3,8 @@
  *
  * Eviction needs the time of the last read only roughly, compared with the time in which the store
  * is replaced. So only the first read of an entry in each epoch is reported. An epoch ends when new
- * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. It also ends if it
- * began before the previous epoch of another copy, whose store is replaced faster.
+ * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. A primary also
+ * ends its epoch if a replica has begun two meanwhile, because that store is replaced faster.
  */
 import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'

@@ -317,7 +317,7 @@ export class Evictor {
   #clearsRuns(units: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
-    // Each run costs an own entry. A few hot ones must not pay for the blocks of all copies.
+    // Clearing begins by evicting from `ownSlots`, which may have only a few hot keys.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
     return this.freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
   }
