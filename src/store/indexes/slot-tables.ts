@@ -90,13 +90,20 @@ export class SlotTables {
    * entries of the slot are about equally likely.
    */
   entryAt(slot: number, position: number): number {
+    const only = this.slots[2 * slot] as number
+    // The size of an only bucket is known without reading its header.
+    if (only !== 0 && this.count(slot) > 0) return this.#addressIn(only, Math.floor(position * this.count(slot)))
     const bucket = this.#bucketOf(slot, position * 2 ** 32)
     if (bucket === 0) return 0
     const words = this.#arena.wordsOf(bucket)
     const first = this.#arena.wordAt(bucket)
     const count = words[first + COUNT] as number
     const inBucket = (position * (1 << ((words[first + OWNER] as number) & DEPTH_BITS))) % 1
-    return count === 0 ? 0 : (words[first + PAIRS + 2 * Math.floor(inBucket * count) + 1] as number)
+    return count === 0 ? 0 : this.#addressIn(bucket, Math.floor(inBucket * count))
+  }
+
+  #addressIn(bucket: number, index: number): number {
+    return this.#arena.wordsOf(bucket)[this.#arena.wordAt(bucket) + PAIRS + 2 * index + 1] as number
   }
 
   /** Memory of one entry in the bucket for this hash. There must be one. */
