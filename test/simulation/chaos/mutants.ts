@@ -51,9 +51,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: 'replication/replicas/replicas.ts',
-        find: `    const snapshots = this.#snapshots.get(peer.name)
+        find: `    const snapshots = this.#snapshotSenders.get(peer.name)
     return snapshots?.peer.generation === peer.generation ? snapshots : undefined`,
-        replace: '    return this.#snapshots.get(peer.name)',
+        replace: '    return this.#snapshotSenders.get(peer.name)',
       },
       {
         file: 'replication/stream/sender.ts',
@@ -155,7 +155,13 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'merge-overtaken-by-eviction': {
     consequence: 'a replaced value returns if its replacement is evicted while a merge is on its way',
-    rewrites: [{ file: 'replication/local-replicas.ts', find: ' || isOver || isReplaced', replace: ' || isOver' }],
+    rewrites: [
+      {
+        file: 'replication/local-replicas.ts',
+        find: ' || this.#parts.evictedKeys.mayBeReplaced(entry, slot)',
+        replace: '',
+      },
+    ],
     file: 'evicted-keys.test.ts',
     test: 'a value does not return if its replacement is evicted while the merge is on its way',
   },
@@ -164,7 +170,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/replication.ts',
-        find: 'this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS',
+        find: 'this.#replicas.inSyncForMs(slot, nowMs) >= 0',
         replace: 'nowMs >= 0',
       },
       // The replicas confirm that they are in sync, which alone would hide it.
@@ -176,13 +182,44 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 19,
   },
-  'merge-taken-for-mirror': {
-    consequence:
-      'entries that only a deposed primary or the replica of a dead one has count as removed by the new owner, and are lost',
+  'merge-skipped': {
+    consequence: 'entries that only a deposed primary or the replica of a dead one has are lost',
     rewrites: [
-      { file: 'replication/sync/copy-merge.ts', find: '? SnapshotKind.Merge', replace: '? SnapshotKind.Mirror' },
+      {
+        file: 'replication/local-replicas.ts',
+        find: "isRemoved ? 'stale' : this.merge(entry, slot)",
+        replace: "'stale'",
+      },
     ],
     seed: 10,
+  },
+  'in-sync-after-any-snapshot': {
+    consequence: 'a copy counts as in sync although it has entries that its primary lacks',
+    rewrites: [
+      {
+        file: 'replication/local-replicas.ts',
+        find: 'this.#isEqual(check) ?? !streams.stale.has(slot)',
+        replace: 'true',
+      },
+    ],
+    seed: 26,
+  },
+  'replica-evicts': {
+    consequence: 'each copy evicts by itself, so a rolling update loses keys and brings deleted ones back',
+    rewrites: [
+      {
+        file: 'replication/replication.ts',
+        find: 'this.#context.store.ownSlots = this.#table.primarySlots',
+        replace: '',
+      },
+    ],
+    seed: 25,
+  },
+  'broken-streams-ignored': {
+    consequence: 'a member behind a restarting sidecar keeps serving after its failover',
+    rewrites: [{ file: 'replication/ownership/fence.ts', find: 'sinceMs === null && broken >= 2', replace: 'false' }],
+    file: 'failure-times.test.ts',
+    test: 'a member whose streams were reset during a short stall is no second primary',
   },
   'merge-not-confirmed': {
     consequence: 'a copy counts as merged before its owner has confirmed that it has the entries',
@@ -245,8 +282,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/fence.ts',
-        find: 'return this.wasPaused || clock.turn() < this.#untilMs || ',
-        replace: 'return ',
+        find: 'if (this.wasPaused || clock.turn() < this.#untilMs) return true',
+        replace: '',
       },
     ],
     seed: 34,
@@ -406,18 +443,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'invalidation.test.ts',
     test: 'copies are not compared between the end of an entry and its tombstone',
   },
-  'whole-value-not-requested': {
-    consequence: 'a replica that has evicted a collection ignores its changes, and a failover loses the collection',
-    rewrites: [
-      {
-        file: 'replication/local-replicas.ts',
-        find: 'this.#context.calls.tell(receiver.peer.name, CallKind.ResendEntry, key)',
-        replace: '',
-      },
-    ],
-    file: 'collections.test.ts',
-    test: 'a replica without the previous version gets the whole value',
-  },
   'change-creates-value': {
     consequence: 'an EXPIRE or INCR on the other side of a partition brings back a deleted value',
     rewrites: [
@@ -498,7 +523,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'full-replica-ignored': {
     consequence: 'a primary accepts entries that its replica cannot store, and a rolling update loses them',
-    rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.#roomBytes = ack.roomBytes', replace: '' }],
+    rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.memory.reported(ack.memory)', replace: '' }],
     file: 'noeviction.test.ts',
     test: 'a rolling update loses no key after single writes have filled the members',
   },
