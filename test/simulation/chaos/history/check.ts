@@ -84,7 +84,8 @@ class KeyCheck {
   }
 
   /** Clients remove only items that were written before, and no item is written twice. */
-  *#checkRemoval({ request: removal, own }: Observation, observations: readonly Observation[]): Generator<Finding> {
+  *#checkRemoval(observed: Observation, observations: readonly Observation[]): Generator<Finding> {
+    const { request: removal, own } = observed
     const { item } = removal.command
     if (item === undefined || own !== undefined) return
     for (const { request, state } of observations) {
