@@ -444,6 +444,7 @@ export class Node {
   setEvictionPolicy(policy: EvictionPolicy): void {
     this.#evictionPolicy = policy
     this.#store.setEvictionPolicy(policy)
+    this.#replication.reportMemory()
   }
 
   get maxMemoryBytes(): number {
@@ -453,6 +454,7 @@ export class Node {
   /** Until the next start. */
   setMaxMemory(bytes: number): void {
     this.#store.setMaxMemory(bytes)
+    this.#replication.reportMemory()
   }
 
   /** The store, which persistence fills before `start`. */

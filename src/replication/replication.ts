@@ -560,6 +560,11 @@ export class Replication {
     this.#replicas.markDirty()
   }
 
+  /** The limit or the eviction policy has changed. The primaries learn of it at once. */
+  reportMemory(): void {
+    this.#localReplicas.acknowledge()
+  }
+
   /** Ends the pacing of transfers. */
   hurry(): void {
     this.#transfer.hurry()
