@@ -202,7 +202,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'true',
       },
     ],
-    seed: 26,
+    seed: 90,
   },
   'replica-evicts': {
     consequence: 'each copy evicts by itself, so a rolling update loses keys and brings deleted ones back',
@@ -230,7 +230,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: "    for (const slot of sent) table.markMerged(slot, 'any')\n",
       },
     ],
-    seed: 10,
+    seed: 106,
   },
   'increment-retried': {
     consequence: 'an increment whose answer was lost is sent again, and counts twice',
@@ -336,7 +336,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return true',
       },
     ],
-    seed: 10,
+    seed: 282,
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
