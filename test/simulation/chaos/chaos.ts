@@ -48,6 +48,13 @@ export interface Outcome {
   readonly exemptions: Exemptions['used']
 }
 
+export interface RunOptions {
+  /** Prints the logs of the members and all requests. */
+  readonly print?: boolean
+  /** After the first violation, the run waits for nothing more. Later violations mean nothing. */
+  readonly endsEarly?: boolean
+}
+
 const QUIET_MS = 1500
 const FILL_MS = 60_000
 const AFTER_HEAL_MS = 2000
@@ -61,9 +68,9 @@ const MOVES_MS = 400_000
 const QUORUM_TERMS_MS = 15_000
 
 /** Runs one seed. Violations and failed assertions are part of the outcome and are not thrown. */
-export function chaos(seed: number, { print = false }: { readonly print?: boolean } = {}): Outcome {
+export function chaos(seed: number, options: RunOptions = {}): Outcome {
   try {
-    return runSeed(seed, print)
+    return runSeed(seed, options)
   } catch (error) {
     if (!(error instanceof AssertionError)) throw error
     // The member would have crashed, and its state is undefined, so the run ends here.
@@ -87,7 +94,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   }
 }
 
-function runSeed(seed: number, print: boolean): Outcome {
+function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions): Outcome {
   const plan = planOf(seed)
   const { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition } = plan
   const run = cluster({
@@ -159,7 +166,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   }
   const within = (ms: number, done: () => boolean, stepMs: number): boolean => {
     const endMs = run.clock.now() + ms
-    while (!done() && run.clock.now() < endMs) run.clock.advance(stepMs)
+    while (!done() && run.clock.now() < endMs && !(endsEarly && verdict.failed)) run.clock.advance(stepMs)
     return done()
   }
   faults.startAll()
@@ -180,7 +187,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   if (!within(FILL_MS, () => !fillers.isFilling, 100))
     verdict.broken('stores become full', `not after ${FILL_MS} ms\n${run.describe()}`)
   faults.begin()
-  run.clock.advance(plan.chaosMs)
+  if (!(endsEarly && verdict.failed)) run.clock.advance(plan.chaosMs)
   faults.heal()
   fillers.healed()
   if (!within(MOVES_MS, () => faults.settled, 100))

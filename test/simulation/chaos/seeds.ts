@@ -27,7 +27,7 @@ rewrite(mutant?.rewrites ?? [])
 const { chaos } = await import('./chaos.ts')
 
 for (let seed = from; seed <= to; seed += step) {
-  const outcome = chaos(seed, { print: values.trace })
+  const outcome = chaos(seed, { print: values.trace, endsEarly: mutant !== undefined })
   console.log(JSON.stringify(outcome))
   if (values.stop && outcome.failed) break
 }
