@@ -436,11 +436,17 @@ export class Exemptions {
     return (first.kind === 'pair' || first.kind === 'reset') && members >= 3 ? 'one link' : 'more'
   }
 
-  /** Whether a full member has purged entries of the slot while it was divided, or just before. */
+  /**
+   * Whether a full member has purged entries of the slot while it was divided, or just before. A
+   * broken link counts as a division if a member with a copy of the slot has ended meanwhile.
+   */
   #mayBeDiscarded(slot: number, { fromMs, toMs }: Span): boolean {
     const timeline = this.#timeline
     if (!this.#plan.full) return false
-    return (timeline.divisions[slot] ?? []).some(
+    const hasEnd = (span: Span): boolean =>
+      timeline.ends.some(({ atMs, copies }) => copies.has(slot) && atMs >= span.fromMs && atMs <= span.toMs)
+    const links = timeline.disturbances({ fromMs, toMs }).filter((link) => link.kind === 'pair' && hasEnd(link))
+    return [...(timeline.divisions[slot] ?? []), ...links].some(
       (division) =>
         division.toMs >= fromMs &&
         division.fromMs <= toMs &&
