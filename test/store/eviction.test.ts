@@ -21,8 +21,8 @@ class Cache {
   readMs = 10
   value = VALUE
 
-  constructor(evictionPolicy: EvictionPolicy, mib: number = 4) {
-    this.store = createStore({ maxMemoryBytes: mib * MIB, evictionPolicy, tombstoneMs: 1000 }, new SeededRandom(1))
+  constructor(evictionPolicy: EvictionPolicy, mib: number = 4, tombstoneMs: number = 1000) {
+    this.store = createStore({ maxMemoryBytes: mib * MIB, evictionPolicy, tombstoneMs }, new SeededRandom(1))
   }
 
   get(name: string | number): boolean {
@@ -209,6 +209,17 @@ test('the projection forgets earlier traffic', () => {
     cache.replay((i) => `${round}-${i}`, 8000)
   }
   assert.ok((cache.projected[2] ?? 0) > 0.9, `${cache.projected}`)
+})
+
+test('hot keys are not evicted from a store in which half of the entries are tombstones', () => {
+  const cache = new Cache('allkeys-lhd', 4, 3_600_000)
+  const hot = Array.from({ length: 100 }, (_, i) => `hot-${i}`)
+  for (let i = 0; i < 2000; i++) cache.set(`deleted-${i}`, true)
+  for (const key of hot) cache.set(key)
+  for (let i = 0; i < 6000; i++) {
+    cache.set(i)
+    if (i % 20 === 0) for (const key of hot) assert.ok(cache.get(key), `${key} is evicted after ${i} writes`)
+  }
 })
 
 test.run()

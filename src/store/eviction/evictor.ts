@@ -47,8 +47,8 @@ import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
 
-/** After this many samples without an evictable entry, the evictor asks the expiry wheels. */
-const MAX_BLANKS = 64
+/** Samples for one victim, at most. If none may be evicted, the evictor asks the expiry wheels. */
+const MAX_SAMPLES = 64
 /** Number of due entries to examine for an expired one. The sweeper handles the rest. */
 const MAX_PENDING_LOOKS = 16
 /**
@@ -599,25 +599,28 @@ export class Evictor {
     const sampler = this.#samplerOf(slots)
     const sampled = this.#sampled
     let best = 0
-    for (let blanks = 0; best === 0 && blanks < MAX_BLANKS; blanks += EVICTION_SAMPLES) {
+    let most = Number.NEGATIVE_INFINITY
+    // Only evictable samples count. Among many tombstones, a hot key could be the only candidate.
+    let candidates = 0
+    for (let drawn = 0; candidates < EVICTION_SAMPLES && drawn < MAX_SAMPLES; drawn += EVICTION_SAMPLES) {
       // Samples all entries first, then reads them, then compares them, so that the processor can
       // overlap the memory accesses.
       if (!sampler.sample(sampled)) return 0
       for (let i = 0; i < EVICTION_SAMPLES; i++) this.#marks[i] = records.lastAccessOf(sampled[i] as number)
-      let most = Number.NEGATIVE_INFINITY
       for (let i = 0; i < EVICTION_SAMPLES; i++) {
         const address = sampled[i] as number
         if (address === this.pinned || !this.#mayEvict(address)) continue
+        candidates++
         const rank = this.#rankOf(address)
         if (rank <= most) continue
         best = address
         most = rank
       }
-      if (best === 0) continue
-      this.#learn(most)
-      this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, sampler.entries)
     }
-    return best !== 0 || scope === 'all' ? best : this.#earliest(volatile, slots)
+    if (best === 0) return scope === 'all' ? 0 : this.#earliest(volatile, slots)
+    this.#learn(most)
+    this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, sampler.entries)
+    return best
   }
 
   #samplerOf(slots: SlotSet): EntrySampler {
