@@ -14,6 +14,7 @@ const MAX_FORWARDED_SHARE = 0.2
 export const rolledWithReplicaReads: Scenario = {
   name: 'a rolling update with reads at replicas fails no request, and few reads are forwarded',
   timeoutMs: 600_000,
+  long: true,
   async run(context) {
     await withRelease(context, NAMESPACE, { file: `${CHART}/ci/mostly-read-values.yaml` }, async (release) => {
       const { kube, client, host } = release
