@@ -41,7 +41,7 @@
   labels: { severity: warning }
   annotations:
     summary: Slots were lost, because no complete copy of them was left.
-    description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless a disconnected member still has them."
+    description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless the eviction policy protects them and an absent member still has them."
 # New members do not know that earlier members had data. So the alert fires if members that started
 # within the last 15 minutes took over all slots by failover, and members existed 20 minutes ago. In
 # a rolling update slots are transferred instead, and before a first install there were no members.

@@ -10,7 +10,6 @@ import { Executor, reportOutcome, strongestAck, unchangedError } from './execute
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
 import { OperationRunner } from './execute/operation-runner.ts'
-import { KeysRead } from './execute/write-basis.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
 import {
@@ -259,14 +258,11 @@ export class ClusterCache {
   }
 
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
-    const read = new KeysRead()
     const execute = (operation: Operation): Outcome => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
       this.#counters.count(operation.code)
-      read.mark(operation)
-      read.add(operation)
       return entries.runInUnit(operation)
     }
     entries.asUnit(stores, () => run(execute))

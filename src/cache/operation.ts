@@ -161,8 +161,6 @@ export const Flag = flags('Flag', {
   NoTouch: 4,
   /** For GET with `NoValue`: a key without a value gets a version too (`store/missing-keys.ts`). */
   Watch: 8,
-  /** For SET and DELETE: its script or transaction has read the key. */
-  AfterRead: 16,
   /** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
   AnyType: 64,
   /** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
@@ -506,11 +504,6 @@ const ROWS = tableOf(Op, {
   // If the first attempt was granted, nobody has its token, and the lease expires.
   Lease: row('lease', { repeatable: true }),
 })
-
-/** Whether the result depends on the lease of the key. */
-export function usesLease({ code, condition }: Operation): boolean {
-  return code === Op.Lease || condition === Condition.IfLease
-}
 
 /** `undefined` for an unknown code. */
 export function operationRow(code: Op): OperationRow | undefined {

@@ -16,11 +16,6 @@ export const MAX_QUEUED_BYTES = 64 * 1024 * 1024
  */
 export const QUEUE_RETRY_MS = 20
 /**
- * Limit for requests whose keys are being fetched from other copies. Further ones wait. Higher:
- * more load on the copies during a failover.
- */
-export const MAX_FETCHING = 1000
-/**
  * The part of the remaining time that an acknowledgement may take. Higher: the client may time out
  * before it receives the error.
  */

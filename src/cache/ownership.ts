@@ -12,25 +12,17 @@ import type { Term } from '../placement/index.ts'
 /**
  * Whether this member may execute requests for a slot now.
  *
- * - `execute`: yes. It is the primary and has all entries.
- * - `fetch`: after `fetchKeys`, because other copies may have entries that it lacks.
+ * - `execute`: yes. It is the primary.
  * - `wait`: not yet. No primary is known, the slot is locked, or this member may be about to become
  *   its primary.
  * - `forward`: no. Another member is the primary.
  */
-export type Admission = 'execute' | 'fetch' | 'wait' | 'forward'
+export type Admission = 'execute' | 'wait' | 'forward'
 
 export interface SlotOwnership {
   admission(slot: number): Admission
   executes(slot: number): boolean
   isPrimary(slot: number): boolean
-  /** Whether any slot is incomplete. */
-  readonly hasIncompleteSlots: boolean
-  /**
-   * Fetches these keys of an incomplete slot from the other copies. Calls `done` once, in limited
-   * time.
-   */
-  fetchKeys(keys: readonly Buffer[], slot: number, done: () => void): void
   /** While true, this member must not execute any request. */
   readonly fenced: boolean
   /**
@@ -38,18 +30,6 @@ export interface SlotOwnership {
    * member is also fenced.
    */
   readonly wasPaused: boolean
-  /**
-   * Whether another member may have entries to merge, in memory or on its disk, because one is or
-   * was recently unreachable. The deletion of a missing key needs a tombstone then.
-   */
-  readonly mayMerge: boolean
-  /**
-   * Whether this primary may lack writes of the slot: it is in a minority, or has taken over
-   * without an in-sync copy.
-   */
-  mayBeBehind(slot: number): boolean
-  /** Whether this member hears less than half of the members. */
-  readonly isInMinority: boolean
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
   /** Whether this member knows the time of its cluster and an owner of each slot. */
@@ -90,6 +70,16 @@ export interface SlotOwnership {
    * how the value follows from the previous one, for replicas. `full`: some copy has no room.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full'
+  /**
+   * Records a write that has changed nothing here. It still counts if this primary is deposed,
+   * because the key may have another value at its successor.
+   */
+  logWrite(key: Buffer, start: number, end: number, slot: number): void
+  /**
+   * Calls `write`, whose writes count as failed if this primary is deposed. Returns the function to
+   * call when they are acknowledged.
+   */
+  unacknowledged(write: () => void): () => void
   /** Applies an invalidation rule here, and later on the other members. */
   invalidate(rule: InvalidationRule): void
   /** Reports changes of all keys to `listener`, with the guarantees of `Cluster.observe`. */

@@ -50,7 +50,7 @@ export class Call {
   /** Whether the collection has changed. */
   changed = false
   /** The event of the command. */
-  event: EventCode = EventCode.Merged
+  event: EventCode = EventCode.PlainSet
   /** The command that replicas execute instead, or `null`. */
   effect: Buffer | null = null
   /** The primary has executed the command, so no client gets the results. */

@@ -52,7 +52,7 @@ export class CommandRunner extends Call {
     this.results.reset()
     this.count = 0
     this.changed = false
-    this.event = row.event ?? EventCode.Merged
+    this.event = row.event ?? EventCode.PlainSet
     this.effect = null
     try {
       const error = row.run(this)

@@ -378,8 +378,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: ['serve', 'refuse'] },
     fallback: 'serve',
     doc:
-      'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, the writes of all sides ' +
-      'are merged later. With `refuse` on all members, two members never accept writes for one key at the same time. Reads are always served.',
+      'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, one side wins later, and ' +
+      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, two members never accept writes for one key at the same time. Reads are always served.',
   },
   startWaitMs: {
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },
@@ -389,7 +389,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'according to Kubernetes.',
     higher: 'members that find each other late still start as one cache; a member that is alone serves later',
     lower:
-      'a member that is alone serves earlier; members that find each other later start as separate caches and merge, and the newest write of a key wins',
+      'a member that is alone serves earlier; members that find each other later start as separate caches, of which one wins for each slot',
   },
   maxMemoryBytes: {
     type: { kind: 'size', min: MIB, max: 1024 * GIB },

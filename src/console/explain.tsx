@@ -20,6 +20,7 @@ export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
   invalidated: 'Invalidated',
   flushed: 'Flushed',
   lost: 'Lost in a failover',
+  conflict: 'Removed after a partition',
   unknown: 'No trace',
 }
 
@@ -31,6 +32,7 @@ const ADVICE: Readonly<Record<MissReason, string>> = {
   invalidated: 'Clients read keys that were invalidated. Smaller groups remove fewer keys.',
   flushed: 'The cache is filling again after a flush.',
   lost: 'The cache is filling again after a member without replicas has failed.',
+  conflict: 'The cache is filling again after a partition or a pause. A deposed primary had written these keys.',
   unknown: 'These keys were never written, or were removed long ago. Top lists the most frequent misses.',
 }
 

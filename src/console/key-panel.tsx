@@ -260,7 +260,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
 
 /** A warning if no client has asked for the removal. */
 export function absenceIcon({ reason }: Absence): IconName {
-  return reason === 'evicted' || reason === 'lost' ? 'warn' : 'gone'
+  return reason === 'evicted' || reason === 'lost' || reason === 'conflict' ? 'warn' : 'gone'
 }
 
 interface FactsProps {

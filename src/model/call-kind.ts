@@ -18,23 +18,16 @@ export const CallKind = {
    * Returns the slots that the receiver accepted in a transfer. It will not accept others later.
    */
   TransferStatus: 5,
-  /**
-   * The receiver sends its entries of these slots from a stamp on as a snapshot, and responds when
-   * they have arrived.
-   */
-  FetchSlots: 6,
   /** Returns which copies of the caller may be deleted. */
   MayDeleteCopy: 7,
   /** Notification: terms that are higher than those the receiver acts on. */
   Terms: 8,
-  /** Returns the receiver's entry of one key. */
-  FetchKey: 11,
   /** Rules for tags that the receiver may have missed. */
   TagRules: 13,
   /** Returns which slots the receiver confirms to their primary, and the voters that it knows. */
   ConfirmSlots: 17,
-  /** Keys that the sender evicted before a merge. Returns the slots that the receiver applied. */
-  EvictedKeys: 18,
+  /** Keys that the sender has written in a history that has lost. See `conflicts/conflicts.ts`. */
+  ConflictingKeys: 18,
 
   // Requests that are forwarded to the primary of their slot, by `cache/remote/`.
 
@@ -67,6 +60,7 @@ export const CallKind = {
   Decommission: 41,
   Removal: 42,
   Try: 43,
+  ForceFailover: 44,
 
   // Observability. The bodies are JSON.
 

@@ -1,22 +1,20 @@
 /**
  * Encoding of an entry in messages between members, which peer.proto also describes: flags,
- * version, expiry, key, value, creation stamp, tags. The decoded entry refers to the received
+ * version, expiry, key, value, tags. The decoded entry refers to the received
  * bytes, so nothing is copied until the store needs it.
  *
  * Every write is encoded once for each replica and decoded there. So both functions check the
  * bounds once for all fields of fixed size, and allocate nothing.
  */
 
-import { type ByteReader, type ByteWriter, copyBytes, MalformedError } from '../lib/bytes.ts'
+import { type ByteReader, type ByteWriter, copyBytes } from '../lib/bytes.ts'
 import { NameCache } from '../lib/name-cache.ts'
-import { AT_VERSION, type Entry, NEVER, ValueKind } from './entry.ts'
+import { type Entry, NEVER, ValueKind } from './entry.ts'
 import { checkedMs } from './stamp-codec.ts'
 import { decodeTags, encodeTags } from './tags.ts'
 
-const FLAG_CREATED = 1
 const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
-const FLAG_NEEDS_TOMBSTONE = 8
 /** Three bits for the `ValueKind`. */
 const KIND_SHIFT = 4
 const KIND_BITS = 7 << KIND_SHIFT
@@ -31,14 +29,12 @@ const FIXED_BYTES = 1 + STAMP_BYTES + 1 + 2 + LENGTH_BYTES
 const MAX_NAME_BYTES = 255
 const MAX_KEY_BYTES = 0xffff
 const HIGH = 2 ** 32
-/** Added to the absolute milliseconds of a guessed creation. */
-const GUESS = 2 ** 47
 
 /**
  * Maximum number of bytes that `encodeEntry` adds to key, value and writer of an entry without
  * tags.
  */
-export const ENTRY_OVERHEAD = 39
+export const ENTRY_OVERHEAD = 22
 
 const NAMES = new NameCache()
 
@@ -49,7 +45,7 @@ export function encodeEntry(
   withValue: boolean = true,
   withTags: boolean = withValue,
 ): void {
-  const { key, keyStart, keyEnd, expiresAtMs, createdMs } = entry
+  const { key, keyStart, keyEnd, expiresAtMs } = entry
   const name = NAMES.bytesOf(entry.writer)
   const expires = expiresAtMs !== NEVER
   const keyLength = keyEnd - keyStart
@@ -61,9 +57,7 @@ export function encodeEntry(
   let at = writer.claim(FIXED_BYTES + name.length + (expires ? EXPIRY_BYTES : 0) + keyLength + valueLength)
   const { buffer } = writer
   const hasTags = withTags && entry.tagsLength > 0
-  buffer[at] =
-    (entry.kind << KIND_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0) | (createdMs === AT_VERSION ? 0 : FLAG_CREATED)
-  if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_NEEDS_TOMBSTONE : 0)
+  buffer[at] = (entry.kind << KIND_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0) | (expires ? FLAG_EXPIRES : 0)
   if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
   putMs(buffer, at + 1, entry.ms)
   buffer[at + 7] = entry.counter >>> 8
@@ -86,7 +80,6 @@ export function encodeEntry(
   buffer[at + 2] = valueLength >>> 8
   buffer[at + 3] = valueLength
   if (valueLength > 0) copyBytes(entry.value, entry.valueStart, entry.valueEnd, buffer, at + 4)
-  if (createdMs !== AT_VERSION) encodeCreation(writer, entry)
   if (hasTags) encodeTags(writer, entry)
 }
 
@@ -100,7 +93,6 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const flags = buffer[at] as number
   into.kind = Math.min((flags & KIND_BITS) >>> KIND_SHIFT, ValueKind.Stream) as ValueKind
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
-  into.needsTombstone = (flags & FLAG_NEEDS_TOMBSTONE) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))
   into.counter = ((buffer[at + 7] as number) << 8) | (buffer[at + 8] as number)
   const nameLength = buffer[at + 9] as number
@@ -113,8 +105,6 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const valueLength = reader.u32()
   const valueStart = reader.skip(valueLength)
   into.setValue(buffer, valueStart, valueStart + valueLength)
-  into.createdMs = into.baseMs = AT_VERSION
-  if ((flags & FLAG_CREATED) !== 0) decodeCreation(reader, into)
   if ((flags & FLAG_TAGS) === 0) into.tagsLength = 0
   else decodeTags(reader, into)
   return into
@@ -134,31 +124,6 @@ export function keyStartAt(buffer: Buffer, start: number, end: number): number {
 /** Returns the end of the key that begins at `keyStart`. */
 export function keyEndAt(buffer: Buffer, keyStart: number): number {
   return keyStart + (((buffer[keyStart - 2] as number) << 8) | (buffer[keyStart - 1] as number))
-}
-
-function encodeCreation(writer: ByteWriter, { createdMs, createdCounter, baseMs, baseCounter }: Entry): void {
-  const at = writer.claim(STAMP_BYTES + 1)
-  const { buffer } = writer
-  putMs(buffer, at, createdMs < 0 ? GUESS - createdMs : createdMs)
-  buffer[at + 6] = createdCounter >>> 8
-  buffer[at + 7] = createdCounter
-  buffer[at + 8] = baseMs === AT_VERSION ? 0 : 1
-  if (baseMs !== AT_VERSION) writer.u48(baseMs).u16(baseCounter)
-}
-
-function decodeCreation(reader: ByteReader, into: Entry): void {
-  const { buffer } = reader
-  const at = reader.skip(STAMP_BYTES + 1)
-  const ms = msAt(buffer, at)
-  into.createdMs = ms >= GUESS ? GUESS - ms : ms
-  into.createdCounter = ((buffer[at + 6] as number) << 8) | (buffer[at + 7] as number)
-  if (buffer[at + 8] !== 0) {
-    into.baseMs = reader.u48()
-    into.baseCounter = reader.u16()
-  }
-  // No later write of the key could replace such an entry.
-  if (Math.max(into.createdMs, into.baseMs) > into.ms)
-    throw new MalformedError('an entry that was created after its version')
 }
 
 function putMs(buffer: Buffer, at: number, ms: number): void {

@@ -13,29 +13,12 @@ export { isCollection, ValueKind } from './item.ts'
 export const NEVER = 0
 /** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
 export const INVALIDATED = 1
-/** Stands for the version of an entry in its other stamps, which need no bytes then. */
-export const AT_VERSION = 0
 
 export class Entry extends Item {
   /** The key was deleted. The value is empty. */
   tombstone = false
   /** Expiry in ms since 1970, or `NEVER` (0). */
   expiresAtMs: number = NEVER
-  /**
-   * For entries that expire: the entry has replaced one that would exist for longer, or a deletion.
-   * A copy that missed it may still have the older one, so a tombstone must remain after the
-   * expiry.
-   */
-  needsTombstone = false
-  /** The creation stamp of the value (`creation.ts`), or `AT_VERSION`. */
-  createdMs: number = AT_VERSION
-  createdCounter = 0
-  /**
-   * The base stamp of a change by a primary that may be behind (`creation.ts`). Otherwise
-   * `AT_VERSION`.
-   */
-  baseMs: number = AT_VERSION
-  baseCounter = 0
   /**
    * What observers are told of this write. Neither stored nor encoded.
    */
@@ -63,11 +46,6 @@ export class Entry extends Item {
     copy.kind = this.kind
     copy.tombstone = this.tombstone
     copy.expiresAtMs = this.expiresAtMs
-    copy.needsTombstone = this.needsTombstone
-    copy.createdMs = this.createdMs
-    copy.createdCounter = this.createdCounter
-    copy.baseMs = this.baseMs
-    copy.baseCounter = this.baseCounter
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)

@@ -9,7 +9,7 @@
  * - Stamp time is the time of new stamps. Usually it is physical time. But it does not step back,
  *   and it jumps to any stamp that is more than `MAX_LEAD_MS` ahead. So it is the same on members
  *   that hear each other, and the difference of two stamps is never much less than the time between
- *   them. Checkpoints, watermarks and invalidation rules rely on that.
+ *   them. Positions of copies and invalidation rules rely on that.
  */
 import type { Clock } from '../lib/clock.ts'
 import { MAX_COUNTER, type Stamp } from './version.ts'
@@ -30,8 +30,7 @@ export class HybridClock {
   #heldMs = 0
   /** Stamp time is not below monotonic time plus this. */
   #leadingOffsetMs = Number.NEGATIVE_INFINITY
-  #ms = 0
-  #counter = 0
+  readonly #last = { ms: 0, counter: 0 }
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -72,7 +71,7 @@ export class HybridClock {
 
   /** Moves the clock above all stamps with these milliseconds. */
   pass(ms: number): void {
-    if (ms >= this.#ms) this.observe({ ms, counter: MAX_COUNTER })
+    if (ms >= this.#last.ms) this.observe({ ms, counter: MAX_COUNTER })
   }
 
   /**
@@ -96,13 +95,18 @@ export class HybridClock {
    */
   current(): Stamp {
     const ms = this.settled ? this.stampMs() : 0
-    return ms > this.#ms ? { ms, counter: 0 } : { ms: this.#ms, counter: this.#counter }
+    return ms > this.#last.ms ? { ms, counter: 0 } : { ...this.#last }
+  }
+
+  /** The highest stamp that this clock has created or observed. Changes with the clock. */
+  get last(): Stamp {
+    return this.#last
   }
 
   /** A new stamp above all earlier ones of this clock. */
   next(): Stamp {
     this.#advance()
-    return { ms: this.#ms, counter: this.#counter }
+    return { ...this.#last }
   }
 
   /** A new stamp that is also above `floor`. */
@@ -117,8 +121,8 @@ export class HybridClock {
     this.observe(floor)
     if (replaced !== null) this.observe(replaced)
     this.#advance()
-    target.ms = this.#ms
-    target.counter = this.#counter
+    target.ms = this.#last.ms
+    target.counter = this.#last.counter
     raiseAbove(target, floor)
     if (replaced !== null) raiseAbove(target, replaced)
   }
@@ -133,10 +137,10 @@ export class HybridClock {
 
   /** Moves the clock above a stamp of another member or process. */
   observe(stamp: Stamp): void {
-    if (stamp.ms < this.#ms || (stamp.ms === this.#ms && stamp.counter <= this.#counter)) return
+    if (stamp.ms < this.#last.ms || (stamp.ms === this.#last.ms && stamp.counter <= this.#last.counter)) return
     if (stamp.ms > this.physicalMs() + MAX_JUMP_MS) return
-    this.#ms = stamp.ms
-    this.#counter = stamp.counter
+    this.#last.ms = stamp.ms
+    this.#last.counter = stamp.counter
     this.#jumpTo(stamp.ms)
   }
 
@@ -146,14 +150,14 @@ export class HybridClock {
 
   #advance(): void {
     const ms = this.settled ? this.stampMs() : 0
-    if (ms > this.#ms) {
-      this.#ms = ms
-      this.#counter = 0
-    } else if (this.#counter < MAX_COUNTER) {
-      this.#counter++
+    if (ms > this.#last.ms) {
+      this.#last.ms = ms
+      this.#last.counter = 0
+    } else if (this.#last.counter < MAX_COUNTER) {
+      this.#last.counter++
     } else {
-      this.#ms++
-      this.#counter = 0
+      this.#last.ms++
+      this.#last.counter = 0
     }
   }
 }

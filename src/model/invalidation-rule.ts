@@ -15,6 +15,8 @@ export const MAX_RULE_PREFIX_BYTES = 256
  * `PRIMARY_SILENCE_MS`.
  */
 export const MIN_RULE_MS = 10_000
+/** Usual lifetime of a rule for a prefix or a tag. A member that was away so long still gets it. */
+export const RULE_MS = 15 * 60_000
 
 /** For all keys of a database. */
 export interface DatabaseRule extends Stamp {

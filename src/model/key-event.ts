@@ -10,7 +10,7 @@ import { type BitsOf, type CodeOf, codes, tableOf } from '../lib/codes.ts'
 export interface KeyEvent {
   /** `expire`: the time to live has ended. `evict`: the entry was removed to free memory. */
   readonly cause: 'set' | 'delete' | 'expire' | 'evict'
-  /** Empty if the change is no act of a client, as in a merge of two copies. */
+  /** Empty if the change is no act of a client, as when an invalidated tag removes the key. */
   readonly notifications: readonly Notification[]
   /** The key did not exist before. */
   readonly isNew: boolean
@@ -43,9 +43,9 @@ export interface ChangeListener {
 }
 
 export const EventCode = codes('EventCode', {
-  /** The entry comes from another copy, whose clients were told when it was written. */
-  Merged: 0,
-  MergedDelete: 1,
+  /** A write and a removal without keyspace notifications. */
+  PlainSet: 0,
+  PlainDelete: 1,
   Set: 2,
   SetWithExpiry: 3,
   Delete: 4,
@@ -111,8 +111,8 @@ export type EventBits = BitsOf<'EventCode'>
 
 /** A notification is a flag and a name. */
 const EVENTS = tableOf(EventCode, {
-  Merged: event('set'),
-  MergedDelete: event('delete'),
+  PlainSet: event('set'),
+  PlainDelete: event('delete'),
   Set: event('set', '$set'),
   SetWithExpiry: event('set', '$set', 'gexpire'),
   Delete: event('delete', 'gdel'),
@@ -170,10 +170,10 @@ const EVENTS = tableOf(EventCode, {
 })
 const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })
 
-/** An event of a later release counts as `EventCode.Merged`. */
+/** An event of a later release counts as `EventCode.PlainSet`. */
 export function keyEvent(number: EventBits): KeyEvent {
   const events = number < EVENT_NEW_KEY ? EVENTS : NEW_KEY_EVENTS
-  return events[number & (EVENT_NEW_KEY - 1)] ?? (events[EventCode.Merged] as KeyEvent)
+  return events[number & (EVENT_NEW_KEY - 1)] ?? (events[EventCode.PlainSet] as KeyEvent)
 }
 
 function event(cause: KeyEvent['cause'], ...notifications: readonly string[]): KeyEvent {

@@ -1,6 +1,7 @@
 /** Removals: when and why a key was removed. `EXPLAIN` and the metric of misses report them. */
 
-export const REMOVAL_REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'flushed', 'lost'] as const
+/** `conflict`: the losing side of a partition, or a deposed primary, has written the key. */
+export const REMOVAL_REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'flushed', 'lost', 'conflict'] as const
 export type RemovalReason = (typeof REMOVAL_REASONS)[number]
 
 /** `unknown`: the key was never written, or its removal is forgotten. */

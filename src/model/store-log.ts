@@ -6,19 +6,24 @@ import type { InvalidationRule } from './invalidation-rule.ts'
 import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
-  /** By slot: the copy has every change up to this time, in ms since 1970. 0: unknown. */
-  readonly checkpoints: Float64Array
-  /** Appends `checkpoints` to the log. */
-  writeCheckpoints(): void
-  /** Appends the checkpoint of one slot. */
-  writeCheckpoint(slot: number): void
+  /**
+   * What replication has recorded about the copies of this member, in order, starting with a record
+   * for all slots. After a start, these are the records of the earlier process.
+   */
+  readonly copies: readonly Buffer[]
+  /** Appends to `copies`. `isWhole`: the record is for all slots, and replaces the earlier ones. */
+  writeCopies(record: Buffer, isWhole: boolean): void
+  /** Called before a batch of changes is written. What it appends is loaded with these changes. */
+  beforeBatch: () => void
+  /** Whether the start has loaded all entries of the earlier process, except the last ones. */
+  readonly wasIntact: boolean
   /** The highest feature level that this process or an earlier one has used. */
   readonly featureLevel: number
   /** Ignores a level that is not higher. */
   raiseFeatureLevel(level: number): void
   /** An entry was stored. `delta`: how a large value follows from the previous one. */
   applied(entry: Entry, delta: Delta | undefined): void
-  /** This version of a key was removed without a tombstone, for example by eviction. */
+  /** This version of a key has left the store, for example by eviction. */
   dropped(entry: Entry): void
   /** Whether the response to a write must wait for `whenSynced`. */
   readonly syncsWrites: boolean
@@ -29,7 +34,7 @@ export interface StoreLog {
    * so far are on disk, with false if the disk has failed or `timeoutMs` has passed.
    */
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
-  /** The copy of a slot was moved to another member. */
+  /** The copy of a slot was deleted. */
   slotDropped(slot: number): void
   /** The entries that the rule covers were removed. */
   invalidated(rule: InvalidationRule): void

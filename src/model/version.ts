@@ -1,7 +1,7 @@
 /**
  * Versions: name a write, and order the writes of one value. A version is a hybrid logical clock
  * stamp (Kulkarni et al., 2014) with 48 bits of milliseconds since 1970 and a 16-bit counter,
- * followed by the writer's name as a tie-break. `creation.ts` says which of two entries wins.
+ * followed by the writer's name as a tie-break.
  */
 export interface Stamp {
   readonly ms: number

@@ -192,6 +192,10 @@ export class ClusterMembers implements Members {
     return this.isAnyMissing() || !this.#areLive(this.#snapshot.wanted)
   }
 
+  isStandalone(): boolean {
+    return !this.#options.usesKubernetes && this.view.size === 1 && !this.isAnyAbsent()
+  }
+
   #areLive(names: readonly string[]): boolean {
     return names.every((name) => this.view.generationOf(name) !== undefined)
   }

@@ -136,6 +136,10 @@ export class NodeClusterInfo implements ClusterInfo {
     return true
   }
 
+  forceFailover(): number {
+    return this.#parts.replication.forceFailover()
+  }
+
   decommission(): void {
     this.#parts.decommission()
   }

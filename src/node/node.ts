@@ -33,7 +33,7 @@ import {
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
 import { type Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import { HybridClock } from '../model/hybrid-clock.ts'
-import { MIN_RULE_MS } from '../model/invalidation-rule.ts'
+import { RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
@@ -85,8 +85,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   /** When a write is acknowledged if its client does not say it. Default: `AckMode.Local`. */
   readonly ack?: AckMode | undefined
   /**
-   * Minimum age of tombstones before they are purged. Default: 15 minutes. A member that was away
-   * for less cannot bring back deleted entries.
+   * Minimum age of tombstones before they are purged. Default: `TOMBSTONE_MS`. A write that is
+   * repeated within this time does not undo a deletion.
    */
   readonly tombstoneMs?: number
 }
@@ -166,8 +166,7 @@ export class Node {
     this.#membership = this.#makeMembership()
     const members = new ClusterMembers(options, clock, this.#membership)
     this.#members = members
-    const tombstoneMs = options.tombstoneMs ?? TOMBSTONE_MS
-    const history = new TimeHistory(Math.max(tombstoneMs, MIN_RULE_MS))
+    const history = new TimeHistory(RULE_MS)
     this.#clockSync = new ClockSync({
       clock,
       history,
@@ -214,7 +213,7 @@ export class Node {
       {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
-        tombstoneMs,
+        tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
         agedMs: (_nowMs, ageMs) => history.earliestMs(clock.now(), ageMs),
         leadMs: () => this.#hybrid.leadMs,
         onTagInvalidated: (entry, slot) => {
@@ -247,6 +246,8 @@ export class Node {
         startWaitMs: options.startWaitMs,
         routesChanged: () => this.#cache.routesChanged(),
         replicaDropped: (entry) => this.#noteRemoval(entry),
+        conflicted: ({ key, keyStart, keyEnd }) =>
+          this.#removed.add(key, keyStart, keyEnd, 'conflict', this.#hybrid.stampMs()),
         tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
       },
       () => this.#wake(),
@@ -273,11 +274,10 @@ export class Node {
       clock,
       store: this.#store,
       nowMs: () => this.#hybrid.physicalMs(),
-      mayDrop: (slot, reason) => this.#replication.maySweep(slot, reason === 'tombstone-collected'),
+      mayDrop: (slot) => this.#replication.isPrimary(slot),
     })
     this.#links.use('request', this.#calls)
     this.#links.use('replication', this.#replication.replicationLinks())
-    this.#links.use('bulk', this.#replication.snapshotLinks())
     this.#cache = new ClusterCache({
       clock,
       random,
@@ -377,6 +377,7 @@ export class Node {
   stop(timeoutMs: number, done: () => void): void {
     this.#replication.onLeft()
     this.#membership.leave(timeoutMs, () => {
+      this.#replication.recordStop()
       this.close()
       done()
     })
@@ -476,15 +477,14 @@ export class Node {
   }
 
   /** Remembers why an entry was removed, and when in stamp time. */
-  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
+  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
     const hybrid = this.#hybrid
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
     if (expiresAtMs === INVALIDATED) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
     else if (!tombstone && isExpired) this.#removed.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
     else if (!tombstone) this.#removed.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
-    // Tombstones of expired entries have no writer.
-    else if (writer !== '') this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
+    else this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
   }
 
   /** Flushed entries get no records, which would replace all others. Their rule stays. */

@@ -2,8 +2,11 @@
 
 // Store
 
-/** Default lifetime of a tombstone. Lower: less memory, and purge watermarks rise sooner. */
-export const TOMBSTONE_MS = 15 * 60 * 1000
+/**
+ * Default lifetime of a tombstone. A write that is repeated or delayed must still find it. Above
+ * the default of `forwardTimeoutMs`. Higher: more memory after deletions.
+ */
+export const TOMBSTONE_MS = 10_000
 
 // Stopping
 

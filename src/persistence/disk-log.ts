@@ -54,7 +54,7 @@ const TOO_LARGE = 'a transaction or script has written more than the log can hol
 export interface DiskLogParts extends SnapshotParts {
   readonly logger: Logger
   readonly sync: SyncMode
-  readonly recovered: Pick<Recovered, 'checkpoints' | 'featureLevel' | 'lastNumber' | 'kept'>
+  readonly recovered: Pick<Recovered, 'copies' | 'isIntact' | 'featureLevel' | 'lastNumber' | 'kept'>
 }
 
 export interface DiskLogStats {
@@ -83,7 +83,9 @@ interface Waiter {
 }
 
 export class DiskLog implements StoreLog {
-  readonly checkpoints: Float64Array
+  copies: Buffer[]
+  beforeBatch = (): void => {}
+  readonly wasIntact: boolean
   readonly syncsWrites: boolean
   featureLevel: number
   changes = 0
@@ -134,11 +136,12 @@ export class DiskLog implements StoreLog {
 
   /** Begins a new log after those of earlier processes, and a snapshot. */
   constructor(parts: DiskLogParts) {
-    const { checkpoints, featureLevel, lastNumber, kept } = parts.recovered
+    const { copies, isIntact, featureLevel, lastNumber, kept } = parts.recovered
     this.#parts = parts
     this.#proceedSoon = coalesced(parts.clock, 'soon', () => this.#proceed())
     this.#folder = new LogFolder(parts.disk, parts.logger, kept)
-    this.checkpoints = checkpoints
+    this.copies = copies
+    this.wasIntact = isIntact
     this.featureLevel = featureLevel
     this.syncsWrites = parts.sync === 'always'
     this.#number = lastNumber
@@ -186,13 +189,10 @@ export class DiskLog implements StoreLog {
     this.#changed()
   }
 
-  writeCheckpoints(): void {
-    this.#batch.checkpoints(this.checkpoints)
-    this.#collected()
-  }
-
-  writeCheckpoint(slot: number): void {
-    this.#batch.checkpoint(slot, this.checkpoints[slot] as number)
+  writeCopies(record: Buffer, isWhole: boolean): void {
+    if (isWhole) this.copies = []
+    this.copies.push(record)
+    this.#batch.copies(record, isWhole)
     this.#collected()
   }
 
@@ -204,7 +204,6 @@ export class DiskLog implements StoreLog {
   }
 
   slotDropped(slot: number): void {
-    this.checkpoints[slot] = 0
     this.#batch.slotDropped(slot)
     this.#changed()
   }
@@ -334,9 +333,10 @@ export class DiskLog implements StoreLog {
   }
 
   #write(file: DiskFile, ended?: () => void): void {
+    this.#isBusy = true
+    this.beforeBatch()
     const batch = this.#batch
     const { changes } = this
-    this.#isBusy = true
     this.#batch = this.#spare
     this.#spare = batch
     const bytes = BATCH_HEADER_BYTES + batch.bytes

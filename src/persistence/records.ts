@@ -8,13 +8,12 @@
  *     record   u8 1 | entry, as between members
  *              u8 2 | entry without its value | stamp | text writer | u32 length | command
  *              u8 3 | invalidation rule, as between members
- *              u8 4 | u16 slot: the copy of the slot was moved to another member
- *              u8 5 | entry without its value: this version was removed without a tombstone
- *              u8 6 | checkpoints of all slots, as runs: u16 number of slots | u48 ms
+ *              u8 4 | u16 slot: the copy of the slot was deleted
+ *              u8 5 | entry without its value: this version has left the store
+ *              u8 6 | u8 for all slots | u32 length | terms and positions of copies
  *              u8 7 | rules for tags, as between members
  *              u8 8 | u8 feature level
  *              u8 9 | u48 memory limit of the store in bytes, at the start of a snapshot
- *              u8 10 | u16 slot | u48 its checkpoint
  *
  * Records can be applied twice and late, because the newest entry of a key wins.
  */
@@ -28,7 +27,6 @@ import type { Entry } from '../model/entry.ts'
 import { encodeEntry } from '../model/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
 import { MIGRATION_ADVICE } from '../model/peer-protocol.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
 import { encodeTagRules, type TagRule } from '../model/tags.ts'
 
 export const RECORD_ENTRY = 1
@@ -36,14 +34,13 @@ export const RECORD_DELTA = 2
 export const RECORD_RULE = 3
 export const RECORD_SLOT_DROPPED = 4
 export const RECORD_DROPPED = 5
-export const RECORD_CHECKPOINTS = 6
+export const RECORD_COPIES = 6
 export const RECORD_TAG_RULES = 7
 export const RECORD_FEATURE_LEVEL = 8
 export const RECORD_MEMORY_LIMIT = 9
-export const RECORD_CHECKPOINT = 10
 
 const MAGIC = 'JDKDATA'
-const VERSION = 5
+const VERSION = 6
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 16
@@ -138,18 +135,10 @@ export class BatchWriter {
     encodeEntry(this.#begin(RECORD_DROPPED), entry, false)
   }
 
-  checkpoint(slot: number, ms: number): void {
-    this.#begin(RECORD_CHECKPOINT).u16(slot).u48(ms)
-  }
-
-  checkpoints(checkpoints: Float64Array): void {
-    this.#begin(RECORD_CHECKPOINTS)
-    let first = 0
-    for (let slot = 1; slot <= checkpoints.length; slot++) {
-      if (checkpoints[slot] === checkpoints[first]) continue
-      this.#writer.u16(slot - first).u48(checkpoints[first] as number)
-      first = slot
-    }
+  copies(record: Buffer, isWhole: boolean): void {
+    this.#begin(RECORD_COPIES)
+      .u8(isWhole ? 1 : 0)
+      .block(record)
   }
 
   /** The whole batch, valid until `reset`. */
@@ -183,17 +172,6 @@ export class BatchWriter {
     this.#partsCrc = crc32(records, this.#partsCrc)
     this.#writer.recycle()
   }
-}
-
-/** Reads the body of a `RECORD_CHECKPOINTS`. */
-export function readCheckpoints(reader: ByteReader): Float64Array {
-  const checkpoints = new Float64Array(SLOT_COUNT)
-  for (let first = 0; first < SLOT_COUNT; ) {
-    const end = first + reader.u16()
-    checkpoints.fill(reader.u48(), first, end)
-    first = end
-  }
-  return checkpoints
 }
 
 /** The length of the records of the batch at `buffer[at]`, or -1 without an intact header. */

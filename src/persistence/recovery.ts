@@ -21,7 +21,6 @@ import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
-import { compareEntries } from '../model/creation.ts'
 import { Delta } from '../model/delta.ts'
 import { decodeDelta } from '../model/delta-codec.ts'
 import { Entry } from '../model/entry.ts'
@@ -42,8 +41,7 @@ import {
   isIntact,
   nextBatch,
   type Owner,
-  RECORD_CHECKPOINT,
-  RECORD_CHECKPOINTS,
+  RECORD_COPIES,
   RECORD_DELTA,
   RECORD_DROPPED,
   RECORD_ENTRY,
@@ -52,7 +50,6 @@ import {
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
   RECORD_TAG_RULES,
-  readCheckpoints,
   readFileHeader,
 } from './records.ts'
 
@@ -105,8 +102,10 @@ export interface Recovered {
   readonly lastNumber: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
-  /** The checkpoint of each slot. Checkpoints behind a gap in the files do not count. */
-  readonly checkpoints: Float64Array
+  /** See `StoreLog.copies`. */
+  readonly copies: Buffer[]
+  /** No entry is missing, except those of the last changes. */
+  readonly isIntact: boolean
   /** The feature level that the files record. */
   readonly featureLevel: number
 }
@@ -132,7 +131,7 @@ export class Recovery {
   readonly #delta = new Delta()
   readonly #commands = new CommandRunner()
   readonly #damaged = new Map<string, number>()
-  readonly #checkpoints = new Float64Array(SLOT_COUNT)
+  #copies: Buffer[] = []
   /** The part of the file that is being read. Grows to the size of the largest batch. */
   #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
   /** The slots to load, without `#endSlot`. */
@@ -147,7 +146,6 @@ export class Recovery {
   /** The memory limit of the process that wrote the snapshot. */
   #earlierMaxBytes = 0
   #featureLevel = 0
-  #mayHaveGap = false
   #nowMs = 0
   /** A delta whose result has not expired found no entry. */
   #missesEntry = false
@@ -193,7 +191,7 @@ export class Recovery {
       checkHeader(this.#buffer.subarray(0, length), file, owner)
     }
     const current = files.slice(outdated.length).map((name) => [name, sizes.get(name) as number] as const)
-    yield* this.#load(() => this.#readFiles(disk, new Map(current), snapshot, owner))
+    yield* this.#load(() => this.#readFiles(disk, new Map(current), owner))
     return {
       records: this.#records,
       evicted: this.#store.stats().evictedTotal,
@@ -201,7 +199,8 @@ export class Recovery {
       kept: new Set(this.#isDamaged ? files : outdated),
       lastNumber: Math.max(0, ...names.map(anyNumberOf)),
       damaged: this.#damaged,
-      checkpoints: this.#checkpoints,
+      copies: this.#copies,
+      isIntact: !this.#isDamaged && outdated.length === 0,
       featureLevel: this.#featureLevel,
     }
   }
@@ -220,7 +219,7 @@ export class Recovery {
       this.#records = 0
       this.#isFull = false
       this.#damaged.clear()
-      this.#checkpoints.fill(0)
+      this.#copies = []
       store.beginLoad()
       yield* readFiles()
       store.endLoad()
@@ -245,13 +244,10 @@ export class Recovery {
     return Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE) + overdraftBytes
   }
 
-  *#readFiles(disk: Disk, sizes: FileSizes, snapshot: number, owner: Owner): Steps<void> {
+  *#readFiles(disk: Disk, sizes: FileSizes, owner: Owner): Steps<void> {
     for (const [file, size] of sizes) {
-      // A log may have lost its end, so changes can be missing before the next one.
-      this.#mayHaveGap = generationOf(file) > snapshot
       this.#isInLog = file.startsWith('log')
       yield* this.#read(disk, file, size, owner)
-      if (file.startsWith('snapshot') && this.#damaged.size > 0) this.#checkpoints.fill(0)
     }
   }
 
@@ -360,7 +356,6 @@ export class Recovery {
     this.#isDamaged = true
     if (file.startsWith('snapshot')) return
     this.#hadGap = true
-    this.#checkpoints.fill(0)
     this.#dropSlots()
   }
 
@@ -376,8 +371,7 @@ export class Recovery {
       else if (type === RECORD_RULE) store.invalidate(decodeRule(reader), this.#nowMs)
       else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
-      else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader), 0)
-      else if (type === RECORD_CHECKPOINT) this.#readCheckpoint(reader)
+      else if (type === RECORD_COPIES) this.#readCopies(reader)
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
@@ -409,7 +403,6 @@ export class Recovery {
 
   #dropSlot(slot: number): void {
     if (this.#loads(slot)) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
-    this.#checkpoints[slot] = 0
   }
 
   #drop(entry: Entry): void {
@@ -417,29 +410,16 @@ export class Recovery {
     if (this.#loads(slotOf(key, keyStart, keyEnd))) this.#store.drop(key, keyStart, keyEnd, entry)
   }
 
-  #readCheckpoint(reader: ByteReader): void {
-    const slot = reader.u16() % SLOT_COUNT
-    this.#noteCheckpoints([reader.u48()], slot)
-  }
-
-  #noteCheckpoints(checkpoints: ArrayLike<number>, firstSlot: number): void {
-    if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints, firstSlot)
+  #readCopies(reader: ByteReader): void {
+    if (reader.u8() === 1) this.#copies = []
+    this.#copies.push(Buffer.from(reader.block()))
   }
 
   /** `#handle` has the key. */
   #apply(entry: Entry, slot?: number): void {
     if (this.#isInLog) this.#logMs = Math.max(this.#logMs, entry.ms)
     const nowMs = Math.min(this.#nowMs, this.#logMs)
-    const outcome = this.#store.apply(entry, nowMs, slot, this.#handle)
-    if (outcome === 'full') this.#isFull = true
-    if (outcome !== 'stale') return
-    const { key, keyStart, keyEnd } = entry
-    const found = this.#found
-    if (!this.#store.peek(key, keyStart, keyEnd, found)) return
-    // The log omits expiry and purges, and a later entry can have an earlier creation stamp.
-    if (compareVersions(found, entry) >= 0) return
-    this.#store.drop(key, keyStart, keyEnd, found)
-    if (this.#store.apply(entry, nowMs, slot) === 'full') this.#isFull = true
+    if (this.#store.apply(entry, nowMs, slot, this.#handle) === 'full') this.#isFull = true
   }
 
   /** Without the version before it, the earlier one stays, as if the change had been lost. */
@@ -455,7 +435,6 @@ export class Recovery {
       this.#missesEntry ||= entry.isLive(this.#nowMs)
       return
     }
-    if (compareEntries(found, entry) >= 0) return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands
     entry.kind = collection.kind

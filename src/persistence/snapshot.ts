@@ -45,7 +45,7 @@ export interface SnapshotParts {
 
 /** The log that began with the snapshot. */
 interface Log {
-  readonly checkpoints: Float64Array
+  readonly copies: readonly Buffer[]
   readonly featureLevel: number
   /** Size of its changes, written or not. */
   readonly bytes: number
@@ -81,7 +81,7 @@ export class Snapshot {
     this.#done = done
     this.#batch.memoryLimit(store.stats().maxBytes)
     for (const rule of store.rules) this.#batch.rule(rule)
-    this.#batch.checkpoints(log.checkpoints)
+    for (const record of log.copies) this.#batch.copies(record, false)
     if (log.featureLevel > 0) this.#batch.featureLevel(log.featureLevel)
     this.#batch.tagRules(store.tagRules.after(0))
     const create = (): void => disk.create(PART, fileHeader(owner), (file) => this.#created(file))

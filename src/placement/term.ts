@@ -1,20 +1,46 @@
 /**
  * Term: the ownership of a slot, similar to the config epoch of Redis Cluster. A term has the stamp
- * at which a member took the slot, the member's identity, and whether it saw a majority then. A
- * quorum term wins over a minority term, then the later stamp wins, then the larger name. All
- * members therefore prefer the same term.
+ * at which a member took the slot, the member's identity, and a rank. The higher rank wins, then
+ * the later history, the later stamp and the larger name. All members therefore prefer the same
+ * term.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { decodeStamp } from '../model/stamp-codec.ts'
+import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
 import { compareStamps, type Stamp } from '../model/version.ts'
+
+interface Process {
+  readonly name: string
+  readonly generation: number
+}
+
+/**
+ * The sequence of writes that a failover begins, like the replication ID of Redis. A transfer
+ * continues it. The stamp and `founder` are those of its first term.
+ */
+export interface History extends Stamp {
+  readonly founder: string
+  /** The primary whose copy the history began with. `null` if it began empty. */
+  readonly source: Process | null
+  /** The position of that copy: later writes of `source` are not part of this history. */
+  readonly fork: Stamp
+  /**
+   * A copy of a higher rank replaces this history if it is further than this time, in ms since
+   * 1970. It is the fork, except that a provisional history goes back to its last complete copy.
+   */
+  readonly baseMs: number
+}
 
 export interface Term extends Stamp {
   readonly name: string
   /** The process that took the slot. A restarted member owns nothing. */
   readonly generation: number
+  /** The member saw a majority. */
   readonly hasQuorum: boolean
+  /** Entries may not be evicted, and an absent member may have a better copy of them. */
+  readonly isProvisional: boolean
+  readonly history: History
   /** The process that passed the slot on with all its entries. Absent after a failover. */
-  readonly from?: { readonly name: string; readonly generation: number }
+  readonly from?: Process
 }
 
 /** Positive if `a` wins. `null` loses against any term. */
@@ -22,8 +48,29 @@ export function compareTerms(a: Term | null, b: Term | null): number {
   if (a === b) return 0
   if (a === null) return -1
   if (b === null) return 1
-  if (a.hasQuorum !== b.hasQuorum) return a.hasQuorum ? 1 : -1
-  return compareStamps(a, b) || (a.name < b.name ? -1 : a.name > b.name ? 1 : a.generation - b.generation)
+  return (
+    compareRanks(a, b) ||
+    compareAges(a, b) ||
+    (a.name < b.name ? -1 : a.name > b.name ? 1 : a.generation - b.generation)
+  )
+}
+
+/** A provisional term ranks below all others. Then a quorum term ranks above a minority term. */
+export function compareRanks(a: Term, b: Term): number {
+  return Number(b.isProvisional) - Number(a.isProvisional) || Number(a.hasQuorum) - Number(b.hasQuorum)
+}
+
+/**
+ * Positive if `a` is later. The history counts first: a transfer on the smaller side of a partition
+ * must not overtake the failover of the majority.
+ */
+export function compareAges(a: Term, b: Term): number {
+  const [one, other] = [a.history.founder, b.history.founder]
+  return compareStamps(a.history, b.history) || (one < other ? -1 : one > other ? 1 : compareStamps(a, b))
+}
+
+export function sameHistory({ history: a }: Term, { history: b }: Term): boolean {
+  return a === b || (compareStamps(a, b) === 0 && a.founder === b.founder)
 }
 
 export function sameTerm(a: Term | null, b: Term | null): boolean {
@@ -46,29 +93,41 @@ function remember(term: Term): void {
   } else if (!terms.includes(term) && terms.push(term) > MAX_TERMS_OF_A_TIME) terms.shift()
 }
 
+const HAS_QUORUM = 1
+const IS_PROVISIONAL = 2
+
 export function encodeTerm(writer: ByteWriter, term: Term): void {
   remember(term)
-  writer
-    .u48(term.ms)
-    .u16(term.counter)
-    .u48(term.generation)
-    .u8(term.hasQuorum ? 1 : 0)
-    .text(term.name)
-    .text(term.from?.name ?? '')
-  if (term.from !== undefined) writer.u48(term.from.generation)
+  const { history } = term
+  const flags = (term.hasQuorum ? HAS_QUORUM : 0) | (term.isProvisional ? IS_PROVISIONAL : 0)
+  encodeStamp(writer, term).u48(term.generation).u8(flags).text(term.name)
+  encodeProcess(writer, term.from ?? null)
+  encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseMs)
+  encodeProcess(writer, history.source)
+}
+
+function encodeProcess(writer: ByteWriter, process: Process | null): void {
+  writer.text(process?.name ?? '')
+  if (process !== null) writer.u48(process.generation)
+}
+
+function decodeProcess(reader: ByteReader): Process | null {
+  const name = reader.text()
+  return name === '' ? null : { name, generation: reader.u48() }
 }
 
 /** Throws a `MalformedError`. */
 export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
-  const generation = reader.u48()
-  const hasQuorum = reader.u8() === 1
-  const own = { ms, counter, generation, hasQuorum, name: reader.text() }
-  const name = reader.text()
-  const term: Term = name === '' ? own : { ...own, from: { name, generation: reader.u48() } }
+  const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
+  const [began, founder, fork] = [decodeStamp(reader), reader.text(), decodeStamp(reader)]
+  const history = { ...began, founder, fork, baseMs: reader.u48(), source: decodeProcess(reader) }
+  const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
+  const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
+  const term: Term = from === null ? own : { ...own, from }
   // Two members that transfer slots in the same millisecond can create equal terms.
-  const hasSameSource = ({ from }: Term): boolean =>
-    from?.name === term.from?.name && from?.generation === term.from?.generation
+  const hasSameSource = (other: Term): boolean =>
+    other.from?.name === from?.name && other.from?.generation === from?.generation && sameHistory(other, term)
   const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))
   if (known !== undefined) return known
   remember(term)

@@ -27,7 +27,7 @@ export const BEAT_MS = 100
  */
 export const QUIET_BEAT_MS = 2 * QUIET_TICK_MS
 export const MEMBERS_PER_QUIET_BEAT = 56
-/** Period of reviews. Higher: less CPU, later merges and deletions of old copies. */
+/** Period of reviews. Higher: less CPU, later deletions of old copies. */
 export const REVIEW_MS = 1000
 /**
  * For how long after a change the reviews examine all slots. Above `IN_SYNC_BEFORE_RETURN_MS`.
@@ -100,16 +100,12 @@ export const IN_SYNC_MS = 1000
 
 /** Size of a snapshot message. Higher: longer pauses of both members. */
 export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
-/** Unacknowledged snapshot data for one member. Lower: slower snapshots over long distances. */
-export const SNAPSHOT_WINDOW_BYTES = 1024 * 1024
 /** Unacknowledged parts of snapshots in a stream. Higher: writes wait longer behind them. */
 export const SNAPSHOT_WINDOW_PARTS = 4
 /** Entries read for snapshots in one turn, which takes a few ms. Higher: longer pauses. */
 export const MAX_SNAPSHOT_ENTRIES_READ = 8192
 /** Entries in a snapshot message. Higher: longer pauses of the member that applies them. */
 export const MAX_SNAPSHOT_ENTRIES = 512
-/** In a turn that has lasted so long, further messages wait. Higher: longer pauses. */
-export const SNAPSHOT_TURN_MS = 5
 
 // Memory
 
@@ -134,8 +130,8 @@ export const GIVE_UP_LOG_MS = 60_000
 // Replicas of this member's slots
 
 /**
- * Wait before the first comparison with a new replica. A transfer record that is on its way may put
- * it in sync for free. Lower: needless snapshots. Higher: replicas are in sync later.
+ * Wait before the first comparison with a new replica. Its assignment may still change. Lower:
+ * needless snapshots. Higher: replicas are in sync later.
  */
 export const SETTLE_MS = 300
 /**
@@ -156,18 +152,6 @@ export const UNREACHABLE_AFTER_MS = 30_000
  * them in its place. Higher: a broken link and a crash undo more. Lower: needless temporary copies.
  */
 export const SILENT_MS = 2000
-/** Missed writes of silent replicas that are passed on in one tick. Higher: longer pauses. */
-export const MISSED_BYTES_PER_TICK = 2 * 1024 * 1024
-/**
- * For how long after the return of a member it may still send entries to merge. Lower: they may
- * bring back a key that was deleted meanwhile. Higher: more tombstones.
- */
-export const MERGE_MS = 10_000
-/**
- * How far the version of a write can be behind the clock of a member that has not received it yet.
- * Above the difference of two clocks. Higher: copies that return discard or merge more entries.
- */
-export const VERSION_LAG_MS = 10_000
 
 // Anti-entropy
 
@@ -188,8 +172,6 @@ export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
  * detection of a crash, so that the replica of a dying primary can take over.
  */
 export const PRIMARY_SILENCE_MS = 5000
-/** Wait before a copy is sent again to an owner that had no memory for some of its entries. */
-export const FULL_OWNER_MS = 30_000
 /**
  * How long an owner waits for the acknowledgements of its replicas before an unassigned copy may be
  * deleted. Below `CALL_TIMEOUT_MS`.
@@ -208,6 +190,8 @@ export const DELETED_ENTRIES_PER_TURN = 512
  * pauses, by up to 10 ms for each thousand. Lower: more terms.
  */
 export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
+/** Longest wait for the acknowledgements of all replicas before a transfer record. */
+export const TRANSFER_SYNC_MS = 200
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
 /** Wait for a confirmation before the old owner asks whether it may take the slots back. */
@@ -252,15 +236,20 @@ export const IDLE_TRANSFER_MS = 3000
 /** Wait for a live member's response. Without it, the candidate takes a minority term. */
 export const MAX_ROUND_MS = 10_000
 /**
- * How long a candidate waits for entries of other copies before it serves without them. Higher:
- * longer outages. It must be shorter than requests wait.
+ * How long a replica acknowledges nothing after a candidate has asked for its position. Above the
+ * time of a round. Higher: writes wait longer after a false suspicion.
  */
-export const FETCH_WAIT_MS = 2000
-/** Slots in one fetch. After a broken link, only fetches without a response are repeated. */
-export const FETCH_SLOTS = 256
-/** Time to send the slots of one fetch. A broken link ends it at once. */
-export const FETCH_TIMEOUT_MS = 10 * 60_000
-/** How long a primary with a minority term must see a majority before it takes a quorum term. */
+export const VOTE_MS = 400
+/**
+ * A copy is current if it is at most so far behind the furthest one. Above `QUIET_BEAT_MS`, and
+ * below `SILENT_MS`, from which on a substitute confirms writes. Higher: a crash undoes more.
+ */
+export const CURRENT_MS = 1500
+/** Period for writing the positions of the copies to disk. Lower: more writes when idle. */
+export const RECORD_COPIES_MS = 5000
+/** `CURRENT_MS` for a position from disk, which lags by that period and a sync. */
+export const CURRENT_ON_DISK_MS: number = CURRENT_MS + RECORD_COPIES_MS + 2000
+/** How long the reason for a minority or provisional term must be gone before its rank rises. */
 export const QUORUM_TERM_AFTER_MS = 10_000
 
 // Change stream
@@ -327,38 +316,27 @@ export const TABLE_FETCH_AFTER_MS = 100
 /** Wait after a failed fetch of a table. */
 export const TABLE_RETRY_MS = 1000
 
-// Checkpoints
-
-/** Period of checkpoints on disk. Higher: more entries are merged after all members restart. */
-export const CHECKPOINT_MS = 5000
-/** An eviction raises a checkpoint to a multiple of this. Lower: more failovers after a start. */
-export const CHECKPOINT_STEP_MS = 1000
-/**
- * How long checkpoints stay held after the last absent member has returned. Lower: a member that
- * connects slowly discards entries that only its disk has.
- */
-export const HOLD_CHECKPOINT_MS = 10_000
-/** Time for the merge of restored copies after their members have returned. */
-export const RESTORED_MERGE_MS = 60_000
-/** Entries of unassigned restored copies that are examined in one turn. Lower: a later merge. */
-export const RESTORED_ENTRIES_PER_REVIEW = 20_000
-
-// Tombstones
+// Conflicts
 
 /**
- * Unassigned copies are deleted within a few reviews after all replicas are in sync. An expired
- * entry that is older than this on all copies needs no tombstone.
+ * After so long in contact with all members, a member has heard of any other history of its slots.
+ * Lower: keys of a losing history may be forgotten. Higher: a later partition evicts more keys.
  */
-export const UNASSIGNED_COPY_MS = 15_000
-/** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */
-export const CONTACT_GAP_MS = 1400
+export const CALM_MS = 10_000
+/** In calm times, no history lacks writes of this age. Above `ISOLATED_MS` plus the clock skew. */
+export const SHARED_AFTER_MS = 3000
 /**
- * Size of a slot's filter of evicted keys, the same on all members. With 128, each such key evicts
- * one in 1,024 other entries of its slot at the new owner. Higher: fewer misses, more memory.
+ * Memory for the keys of acknowledged writes, as a share of the store and in bytes. A record has 12
+ * bytes and its key. Lower: after a partition, whole slots are evicted sooner.
  */
-export const EVICTED_FILTER_BYTES = 128
-/** Filters in one call. The owner reads all entries of their slots. Higher: longer pauses. */
-export const EVICTED_SLOTS_PER_CALL = 16
+export const WRITE_LOG_SHARE = 1 / 32
+export const MAX_WRITE_LOG_BYTES = 8 * 1024 * 1024
+export const WRITE_LOG_CHUNK_BYTES = 128 * 1024
+/** Keys of a losing history in one call, and their bytes. Higher: longer pauses of the owner. */
+export const CONFLICT_CALL_KEYS = 1024
+export const CONFLICT_CALL_BYTES = 256 * 1024
+
+// Tags
 
 /**
  * Interval in which rules for tags are passed on. Observers get a reset if a rule is not applied
@@ -373,5 +351,3 @@ export const TAG_RULES_PER_CALL = 4096
 
 /** Offers whose result the target of a transfer remembers, for owners that ask later. */
 export const MAX_REMEMBERED_OFFERS = 1000
-/** Last owners of lost slots to remember. The slots of a forgotten owner stay lost. */
-export const MAX_LOST_OWNERS = 64

@@ -1,7 +1,7 @@
 /**
  * Replication: ownership of slots, and the streams that copy their entries.
  *
- * This class creates the parts (slot table, replicas, transfer, failover, slot sync), connects
+ * This class creates the parts (slot table, replicas, transfer, failover, conflicts), connects
  * them, and keeps the rules between them: who may execute requests, when a copy is in sync, and
  * what a deposed primary does. Input comes through its methods and the connections to other
  * members. `tick` returns when it must be called again.
@@ -9,7 +9,6 @@
 
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { coalesced, untilNext } from '../lib/clock.ts'
-import { MessagePool } from '../lib/message-pool.ts'
 import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, INVALIDATED } from '../model/entry.ts'
@@ -20,34 +19,30 @@ import { KeySampler } from '../model/key-sampler.ts'
 import { isSharded, SLOT_COUNT, UNSHARDED_SLOT } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
+import { Conflicts } from './conflicts/conflicts.ts'
 import { ChangeStream } from './core/change-stream.ts'
-import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
 import { Discards } from './core/discards.ts'
-import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms } from './core/messages.ts'
+import { decodeSlotSet, decodeTerms, encodeSlotSet, encodeTerms } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { addToGroup, Role, SlotTable } from './core/slot-table.ts'
-import { WatermarkTable } from './core/watermark-table.ts'
+import { Volume } from './core/volume.ts'
 import { LocalReplicas } from './local-replicas.ts'
 import { Evictions } from './memory/evictions.ts'
 import { MemoryPressure } from './memory/memory-pressure.ts'
 import {
   BEAT_MS,
+  CALM_MS,
   CHANGE_REVIEW_MS,
   FAST_TICKS_MS,
-  FULL_OWNER_MS,
   IN_SYNC_BEFORE_DELETE_MS,
-  ISOLATED_MS,
   LEAVE_NOTICE_MS,
-  MERGE_MS,
   OFFER_SCAN_MS,
   QUIET_REVIEW_MS,
   QUIET_TICK_MS,
   QUORUM_TERM_AFTER_MS,
-  RETRY_MS,
   REVIEW_MS,
-  SNAPSHOT_TURN_MS,
   TICK_MS,
 } from './options.ts'
 import { Failover } from './ownership/failover.ts'
@@ -61,15 +56,10 @@ import { Replicas } from './replicas/replicas.ts'
 import { ReplicationInfo } from './replication-info.ts'
 import { StreamInbox } from './stream/inbox.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
-import { IN_SYNC_SPAN_MS, type ReplicationSender } from './stream/sender.ts'
+import { IN_SYNC_SPAN_MS } from './stream/sender.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
-import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
-import { CopyMerge } from './sync/copy-merge.ts'
-import { FailoverFetch } from './sync/failover-fetch.ts'
-import { TagRuleSync } from './sync/tag-rule-sync.ts'
-import { EvictedKeys } from './tombstones/evicted-keys.ts'
-import { ExpiryTombstones } from './tombstones/expiry-tombstones.ts'
-import { PurgeWatermarks } from './tombstones/purge-watermark.ts'
+import { TagRuleSync } from './tag-rule-sync.ts'
+import { UnassignedCopies } from './unassigned-copies.ts'
 
 export type ReplicationStats = ReturnType<Replication['stats']>
 
@@ -92,14 +82,12 @@ export class Replication {
   readonly #transfer: OwnershipTransfer
   readonly #routingTables: RoutingTableBroadcast
   readonly #tagRules: TagRuleSync
-  readonly #watermarks: PurgeWatermarks
-  readonly #expiryTombstones: ExpiryTombstones
-  readonly #evictedKeys: EvictedKeys
+  readonly #conflicts: Conflicts
+  readonly #volume: Volume
   readonly #localReplicas: LocalReplicas
-  readonly #copyMerge: CopyMerge
+  readonly #unassignedCopies: UnassignedCopies
   readonly #inbox: StreamInbox
-  readonly #failoverFetch: FailoverFetch
-  readonly #lostSlots: LostSlots
+  readonly #lostSlots = new LostSlots()
   readonly #failover: Failover
   readonly #fence: Fence
   readonly #lease: MajorityLease
@@ -117,20 +105,22 @@ export class Replication {
   /** In ms of the clock: the last tick, and when slots, copies or members were last changing. */
   #tickedMs = 0
   #changedMs = 0
-  #majoritySinceMs: number | null = null
   /**
-   * Until when a member that may be running is expected to send entries to merge, in ms of the
-   * clock.
+   * In ms of the clock: when this member last lacked a majority, last missed a member with copies,
+   * and last was out of contact with any member.
    */
-  #mergeUntilMs = 0
-  /** At least half of the members, with this one, acknowledge its streams. */
-  #hearsHalf = false
+  #minorityMs: number
+  #absenceMs: number
+  #troubleMs: number
+  /** Only a member that has had no others for some time cannot be deposed. */
+  #logsWrites = true
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
 
   /** `wake` is called if the next tick should come soon, whatever the last one has returned. */
   constructor(options: ReplicationOptions, wake: () => void) {
     this.#wake = wake
+    this.#minorityMs = this.#absenceMs = this.#troubleMs = options.clock.now()
     this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
     this.#table = new SlotTable({
       nowMs: () => options.clock.now(),
@@ -148,9 +138,11 @@ export class Replication {
         if (primaries) this.#lease.primariesChanged()
         this.#localReplicas.statusChanged()
       },
-      onDeposed: (slot, by) => this.#stepDown(slot, by),
-      onFailover: (slot, by) => {
-        if (by.name !== options.self().name) this.#evictedKeys.onFailover(slot, this.#watermarks.contactMs(by))
+      onDeposed: (slot, before, by) => this.#stepDown(slot, before, by),
+      onHistoryChanged: (slot, before, by) => {
+        this.#conflicts.onHistoryChanged(slot, before, by)
+        if (this.#table.isPrimary(slot)) this.#streams.end(slot, options.hybrid.current())
+        else this.#streams.end(slot)
       },
     })
     this.#changes = new ChangeStream({
@@ -160,17 +152,17 @@ export class Replication {
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
     this.#inbox = new StreamInbox(options.clock)
-    const discards = new Discards(options)
+    const { members, store } = options
     const context = {
       ...options,
-      discards,
+      discards: new Discards(options),
       table: this.#table,
-      watermarks: new WatermarkTable(),
-      checkpoints: new Checkpoints({ ...options, discards }, this.#table),
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
       isFenced: () => this.#fence.isFenced,
+      mayCopiesReturn: () =>
+        members.unreachable().length + members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent()),
       routesChangedSoon: () => this.#routesSoon(),
     }
     this.#context = context
@@ -181,43 +173,39 @@ export class Replication {
     this.#pressure = new MemoryPressure(context, streams, this.#evictions)
     const replicas = new Replicas(context, this.#evictions)
     const transfer = new OwnershipTransfer(context, replicas, streams)
-    const routingTables = new RoutingTableBroadcast(context, transfer)
-    const watermarks = new PurgeWatermarks(context, replicas, streams, routingTables)
-    const evictedKeys = new EvictedKeys(context, replicas, this)
-    const localReplicas = new LocalReplicas(context, {
+    const conflicts = new Conflicts(context, {
+      evict: (entry, slot) => this.#evictConflict(entry, slot),
+      takeBack: (slots) => this.#failover.takeBack(slots),
+    })
+    const routingTables = new RoutingTableBroadcast(context, transfer, conflicts)
+    const isClaimed = (slot: number): boolean => conflicts.isClaimed(slot) || this.#failover.hasBetterCopy(slot)
+    const pressure = this.#pressure
+    this.#localReplicas = new LocalReplicas(context, {
       replicas,
       streams,
-      pressure: this.#pressure,
+      pressure,
       transfer,
-      watermarks,
-      evictedKeys,
       rules: routingTables,
+      isClaimed,
     })
-    const failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas })
     this.#streams = streams
     this.#replicas = replicas
     this.#ackWaiters = new AckWaiters(options.clock, replicas, this.#table)
     this.#transfer = transfer
     this.#routingTables = routingTables
-    this.#watermarks = watermarks
-    this.#expiryTombstones = new ExpiryTombstones(context, replicas, evictedKeys)
-    this.#evictedKeys = evictedKeys
-    this.#localReplicas = localReplicas
-    this.#copyMerge = new CopyMerge(context, { replicas, streams, watermarks })
-    this.#failoverFetch = failoverFetch
-    this.#lostSlots = new LostSlots(context)
+    this.#conflicts = conflicts
+    this.#volume = new Volume(context, streams)
+    this.#unassignedCopies = new UnassignedCopies(context, streams, isClaimed)
     this.#lease = new MajorityLease(context)
-    const [lostSlots, lease] = [this.#lostSlots, this.#lease]
-    this.#failover = new Failover(context, { replicas, streams, watermarks, failoverFetch, lostSlots, lease })
+    const [volume, lostSlots, lease] = [this.#volume, this.#lostSlots, this.#lease]
+    this.#failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
     this.#fence = new Fence(context, replicas, this.#failover)
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
     const { calls } = options
     calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
-    calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) => {
-      const offered = decodeSlotSet(body)
-      const held = this.#context.checkpoints.heldOf(offered)
-      this.#chooseDeletable(offered, (slots) => respond?.(encodeDeletable(slots, held)))
-    })
+    calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) =>
+      this.#chooseDeletable(decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
+    )
   }
 
   // Called by the cache.
@@ -273,9 +261,9 @@ export class Replication {
     return this.#table.lockedSlots.size > 0
   }
 
-  /** What to do with a request for the slot now. `fetch`: execute it after `fetchKeys`. */
-  admission(slot: number): 'execute' | 'fetch' | 'wait' | 'forward' {
-    if (this.executes(slot)) return this.#failoverFetch.isIncomplete(slot) ? 'fetch' : 'execute'
+  /** What to do with a request for the slot now. */
+  admission(slot: number): 'execute' | 'wait' | 'forward' {
+    if (this.executes(slot)) return 'execute'
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
   }
 
@@ -284,23 +272,9 @@ export class Replication {
     this.#context.store.ownSlots = this.#table.primarySlots
   }
 
-  /** The store has entries from disk. See `core/checkpoints.ts`. */
+  /** The store has entries from disk. See `core/volume.ts`. */
   restored(): void {
-    this.#context.checkpoints.restore()
-    this.#watermarks.restore()
-  }
-
-  /** Whether any slot is incomplete. */
-  get hasIncompleteSlots(): boolean {
-    return this.#failoverFetch.isFetching
-  }
-
-  /**
-   * Fetches these keys from the other copies of an incomplete slot. Calls `done` once, within a
-   * second.
-   */
-  fetchKeys(keys: readonly Buffer[], slot: number, done: () => void): void {
-    this.#failoverFetch.fetchKeys(keys, slot, done)
+    this.#volume.restore()
   }
 
   /** This member does not know whether its slots were taken over, and must not execute requests. */
@@ -313,9 +287,9 @@ export class Replication {
     return this.#fence.wasPaused
   }
 
-  /** Whether this member's copy may have writes that the owner of the slot lacks. */
-  needsMerge(slot: number): boolean {
-    return this.#table.needsMerge(slot) || this.#evictedKeys.isPending(slot)
+  /** Whether this member has keys of the slot that its owner must evict, or a better copy. */
+  hasConflicts(slot: number): boolean {
+    return this.#conflicts.isPending(slot) || this.#failover.hasBetterCopy(slot)
   }
 
   /**
@@ -339,26 +313,6 @@ export class Replication {
 
   get refusesWrites(): boolean {
     return this.#lease.refusesWrites
-  }
-
-  /** Whether a member that is or was recently unreachable may have entries to merge. */
-  get mayMerge(): boolean {
-    return !this.#view.allPresent || this.#isMerging || this.#context.checkpoints.expectsMerge
-  }
-
-  get #isMerging(): boolean {
-    return this.#context.clock.turn() < this.#mergeUntilMs
-  }
-
-  get isInMinority(): boolean {
-    return !this.#hearsHalf
-  }
-
-  /** Whether this primary may lack writes of the slot. */
-  mayBeBehind(slot: number): boolean {
-    if (!this.#hearsHalf) return true
-    const { checkpoints, members } = this.#context
-    return checkpoints.isHeld(slot) && (this.#view.size > 1 || members.isAnyAbsent())
   }
 
   otherMembers(): readonly string[] {
@@ -397,9 +351,20 @@ export class Replication {
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     this.writes.note(entry.key, entry.keyStart, entry.keyEnd)
     const result = this.#replicas.write(entry, slot, handle, delta)
+    if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)
     if (this.#table.primaries < SLOT_COUNT) this.#pressure.onWrite()
     if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
     return result
+  }
+
+  /** Enters a key into the write log, also if its write has changed nothing. */
+  logWrite(key: Buffer, start: number, end: number, slot: number): void {
+    if (this.#logsWrites) this.#conflicts.log.add(key, start, end, slot, this.#context.hybrid.last)
+  }
+
+  /** See `WriteLog.withhold`. */
+  unacknowledged(write: () => void): () => void {
+    return this.#conflicts.log.withhold(write)
   }
 
   /** Reports the changes of keys on all members. Returns a function that removes the listener. */
@@ -410,7 +375,7 @@ export class Replication {
 
   /** Applies an invalidation rule here, and later on the other members. */
   invalidate(rule: InvalidationRule): void {
-    this.#routingTables.invalidate(rule)
+    this.#routingTables.invalidate(rule, true)
     if (rule.scope !== 'database' || isSharded(rule.database)) return
     // A flush keeps its place among the writes, or a replica would have to read the whole slot.
     for (const sender of this.#replicas.of(UNSHARDED_SLOT)) sender.write((frames) => frames.rule(rule))
@@ -453,37 +418,30 @@ export class Replication {
 
   /** The store has removed an entry, as its primary or during a recovery. Replicas do the same. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
-    if (evicted) this.#watermarks.onEvicted(entry, slot)
-    if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
-    const mayBeMissed = evicted && this.#evictedKeys.onEvicted(entry, slot)
-    // An evicted entry may have replaced a value that an absent member still has. A replica may
-    // become the primary that this member returns to.
-    if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
-      this.#replicas.writeWatermark(slot)
     if (!this.#table.isPrimary(slot)) return
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
-    if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
-      this.#replicas.writeDrop(entry, slot, mayBeMissed)
+    this.#replicas.writeDrop(entry, slot)
+  }
+
+  #evictConflict(entry: Entry, slot: number): void {
+    const { conflicted, store } = this.#context
+    // The size and the version of the stored entry.
+    if (!store.peek(entry.key, entry.keyStart, entry.keyEnd, entry, slot)) return
+    conflicted(entry)
+    if (this.#changes.isObserved) this.#changes.report(entry, EventCode.Evicted)
+    this.#replicas.writeDrop(entry, slot, true)
+    store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
   }
 
   /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
   onEntryInvalidated(entry: Entry, slot: number): void {
     // A transfer can be reverted without a reset.
     if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
-      this.#changes.report(entry, EventCode.MergedDelete)
+      this.#changes.report(entry, EventCode.PlainDelete)
   }
 
-  /**
-   * Only the primary removes expired entries, and tombstones once all replicas have them. None is
-   * purged while a member is unreachable or merges: it may meet a third one that lacks the
-   * watermark, or has applied the watermark already.
-   */
-  maySweep(slot: number, tombstone: boolean): boolean {
-    return tombstone ? !this.#isMerging && this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
-  }
-
-  /** When the slot was last taken over without an in-sync copy, in ms since 1970, or 0. */
+  /** When the slot was last taken over without a complete copy, in ms since 1970, or 0. */
   lostMs(slot: number): number {
     return this.#lostSlots.lostMs(slot)
   }
@@ -521,14 +479,14 @@ export class Replication {
   }
 
   memberPresent(peer: PeerIdentity): void {
-    this.#expectMerge()
-    this.#lostSlots.memberPresent(peer)
+    // Gossip also reports changes of members that are present already.
+    if (this.#replicas.sender(peer) === undefined) this.#noteTrouble()
+    if (this.#failover.isUnused) this.#onFirstPeer()
     this.#replicas.memberPresent(peer)
     this.#fence.onStreamsChanged()
   }
 
   memberGone(name: string): void {
-    this.#watermarks.onMemberGone(name)
     this.#replicas.memberGone(name)
     this.#fence.onStreamsChanged()
     this.#routingTables.forget(name)
@@ -575,10 +533,19 @@ export class Replication {
     this.#fence.onLeft()
   }
 
+  /** Must be called before `close`, at a stop in order. See `Volume.onLeft`. */
+  recordStop(): void {
+    this.#volume.onLeft()
+  }
+
+  /** See `Failover.force`. */
+  forceFailover(): number {
+    return this.#failover.force()
+  }
+
   /** Whether everything that can be transferred has been transferred. */
   isDrained(): boolean {
-    const isMerged = !this.#copyMerge.isPending && !this.#evictedKeys.isAnyPending
-    if (this.#table.primaries + this.#table.migrating === 0 && isMerged) return true
+    if (this.#table.primaries + this.#table.migrating === 0 && !this.#conflicts.isPending()) return true
     const self = this.#context.self().name
     // Members that are stopping or stopped accept nothing. A crashed member may return in time.
     return this.#view.ring.names.every(
@@ -603,15 +570,8 @@ export class Replication {
 
   replicationLinks(): { dialled(link: PeerLink): PeerLinkEvents; accepted(link: PeerLink): PeerLinkEvents } {
     return {
-      dialled: (link) => this.#dialled(link, this.#replicas.sender(link.peer)),
+      dialled: (link) => this.#dialled(link),
       accepted: (link) => this.#inbox.before(this.#localReplicas.accepted(link)),
-    }
-  }
-
-  snapshotLinks(): { dialled(link: PeerLink): PeerLinkEvents; accepted(link: PeerLink): PeerLinkEvents } {
-    return {
-      dialled: (link) => this.#dialled(link, this.#replicas.snapshotSender(link.peer)),
-      accepted: (link) => this.#acceptedSnapshotLink(link),
     }
   }
 
@@ -626,15 +586,14 @@ export class Replication {
       Math.floor((this.#tickedMs - phaseMs) / periodMs) > Math.floor((lastMs - phaseMs) / periodMs)
     this.#fence.tick(nowMs)
     this.#lease.tick()
-    this.#expiryTombstones.flush()
-    this.#noteSilence(nowMs)
+    this.#conflicts.tick(this.#isCalm(nowMs))
     if (this.#isChanging(nowMs)) this.#changedMs = nowMs
     const hasChanged = nowMs - this.#changedMs < CHANGE_REVIEW_MS
     // Each part reads all slots, so they get different turns.
     const reviewsSlots = hasChanged || isDue(QUIET_REVIEW_MS)
-    if (isDue(REVIEW_MS)) this.#reviewReplicas(nowMs, reviewsSlots)
+    if (isDue(REVIEW_MS)) this.#reviewPrimaries(nowMs, reviewsSlots)
     if (isDue(REVIEW_MS, QUIET_TICK_MS)) this.#reviewCopies(nowMs, hasChanged || isDue(QUIET_REVIEW_MS, QUIET_TICK_MS))
-    if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) this.#reviewWatermarks(nowMs)
+    if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) this.#volume.review(nowMs)
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
     this.#pressure.tick(hasChanged)
@@ -664,23 +623,53 @@ export class Replication {
     )
   }
 
-  #reviewReplicas(nowMs: number, reviewsSlots: boolean): void {
-    if (this.#context.members.unreachable().length > 0) this.#expectMerge()
+  /** Whether all members have been in contact for `CALM_MS`. */
+  #isCalm(nowMs: number): boolean {
+    const isHeard = [...this.#replicas.all()].every((sender) => sender.isInTime(nowMs))
+    if (!isHeard || !this.#view.allPresent || this.#fence.isFenced) this.#noteTrouble()
+    const isCalm = nowMs - this.#troubleMs >= CALM_MS
+    this.#logsWrites = !isCalm || this.#view.size > 1
+    return isCalm
+  }
+
+  #noteTrouble(): void {
+    this.#troubleMs = this.#context.clock.now()
+    this.#logsWrites = true
+  }
+
+  #reviewPrimaries(nowMs: number, reviewsSlots: boolean): void {
+    const { hybrid, mayCopiesReturn, members, store } = this.#context
+    if (members.unreachable().length > 0) this.#noteTrouble()
+    if (this.#view.quorum() !== 'most') this.#minorityMs = nowMs
+    if (mayCopiesReturn()) this.#absenceMs = nowMs
+    // A member that is absent or out of contact may lack a rule.
+    if (this.#minorityMs < nowMs && this.#table.unowned.size === 0)
+      store.forgetRules(hybrid.physicalMs(), nowMs - Math.max(this.#troubleMs, this.#absenceMs) < CALM_MS)
     if (reviewsSlots) this.#replicas.review(nowMs)
-    this.#expiryTombstones.review(nowMs)
-    if (reviewsSlots) this.#replaceMinorityTerms(nowMs)
+    if (reviewsSlots && !this.#failover.isUnused) this.#raiseRanks(nowMs)
   }
 
   #reviewCopies(nowMs: number, reviewsSlots: boolean): void {
     this.#localReplicas.markSilentOutOfSync(nowMs)
-    if (reviewsSlots || this.#copyMerge.needsReview) this.#copyMerge.review()
+    if (reviewsSlots || this.#unassignedCopies.exist) this.#unassignedCopies.review()
   }
 
-  #reviewWatermarks(nowMs: number): void {
-    this.#watermarks.review(this.#isMerging)
-    this.#evictedKeys.review()
-    if (!this.#fence.isFenced)
-      this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
+  /** A member that has had writes while it was alone keeps them. See `Failover.isUnused`. */
+  #onFirstPeer(): void {
+    this.#failover.isUnused = false
+    if (this.#context.store.highestStamp.ms === 0) return
+    for (const [term, slots] of this.#table.primariesByTerm())
+      this.#transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
+  }
+
+  /** Replaces minority terms and provisional ones whose reason is gone. */
+  #raiseRanks(nowMs: number): void {
+    for (const [term, slots] of this.#table.primariesByTerm()) {
+      const hasQuorum = term.hasQuorum || nowMs - this.#minorityMs >= QUORUM_TERM_AFTER_MS
+      const isProvisional = term.isProvisional && nowMs - this.#absenceMs < QUORUM_TERM_AFTER_MS
+      if (hasQuorum !== term.hasQuorum || isProvisional !== term.isProvisional)
+        this.#transfer.takeNewTerm(slots, { ...term, hasQuorum, isProvisional })
+    }
   }
 
   #noteChange(): void {
@@ -690,13 +679,11 @@ export class Replication {
 
   close(): void {
     this.#closed = true
-    this.#failover.close()
+    this.#failover.cancelAll()
     this.#lease.close()
     this.#replicas.close()
     this.#evictions.close()
     this.#pressure.close()
-    this.#expiryTombstones.close()
-    this.#copyMerge.close()
     this.#inbox.close()
     this.#context.discards.close()
     this.#routingTables.close()
@@ -732,14 +719,15 @@ export class Replication {
       revertedTotal: this.#transfer.revertedTotal,
       longestPauseMs: this.#transfer.longestPauseMs,
       failedOverTotal: this.#failover.failedOverTotal,
-      /** Slots taken over without an in-sync copy. */
+      /** Slots taken over without a complete copy. */
       slotsLostTotal: this.#lostSlots.lostTotal,
-      /** Lost slots whose last owner has returned with its copy. */
+      /** Lost slots for which a member has returned with a better copy. */
       slotsFoundTotal: this.#lostSlots.foundTotal,
       deposedTotal: this.#deposedTotal,
-      conflictsTotal: this.#localReplicas.conflictsTotal,
+      conflictsTotal: this.#conflicts.evictedTotal,
+      droppedWritesTotal: this.#conflicts.droppedTotal,
       refusedTotal: this.#pressure.refusedTotal,
-      staleEntriesDiscardedTotal: this.#watermarks.staleEntriesDiscardedTotal,
+      staleEntriesDiscardedTotal: this.#localReplicas.replacedEntriesTotal,
       /** Copies of this member that were in sync and differed from their primary. */
       differedTotal: this.#localReplicas.differedTotal,
       /** Time since all in-sync replicas of this member's slots were last compared. */
@@ -747,30 +735,8 @@ export class Replication {
     }
   }
 
-  #expectMerge(inMs: number = 0): void {
-    this.#mergeUntilMs = Math.max(this.#mergeUntilMs, this.#context.clock.now() + inMs + MERGE_MS)
-  }
-
-  /** Members that cannot be heard may serve the slots of this one. */
-  #noteSilence(nowMs: number): void {
-    const senders = [...this.#replicas.all()]
-    // Over a link that works in one direction, acknowledgements arrive and confirm nothing new.
-    const heard = senders.filter(
-      (sender) => nowMs - sender.heardMs <= ISOLATED_MS && sender.acknowledgedSince(ISOLATED_MS, nowMs),
-    ).length
-    if (heard < senders.length) {
-      this.#expectMerge()
-      this.#context.checkpoints.keepHolding()
-    }
-    this.#hearsHalf = 2 * (heard + 1) >= this.#view.size
-  }
-
-  // Connections to other members.
-
-  #dialled(
-    link: PeerLink,
-    sender: Pick<ReplicationSender, 'opened' | 'received' | 'linkClosed'> | undefined,
-  ): PeerLinkEvents {
+  #dialled(link: PeerLink): PeerLinkEvents {
+    const sender = this.#replicas.sender(link.peer)
     sender?.opened(link)
     return closeOnMalformed(link, this.#context.logger, {
       message: (message) => {
@@ -782,71 +748,6 @@ export class Replication {
         if (!this.#closed) this.#fence.onStreamsChanged()
       },
     })
-  }
-
-  #acceptedSnapshotLink(link: PeerLink): PeerLinkEvents {
-    const { clock, logger } = this.#context
-    // Messages wait for a discard or a later turn. Without acknowledgements, the sender pauses.
-    const waiting: Buffer[] = []
-    // A buffer that has waited would only be freed by a collection of the whole heap.
-    const memory = new MessagePool()
-    let turnBeganMs: number | null = null
-    const endTurn = coalesced(clock, 'soon', () => {
-      turnBeganMs = null
-    })
-    const applyFirst = closeOnMalformed(link, logger, {
-      message: (message) => {
-        if (!this.#applySnapshot(link, message)) clock.after(RETRY_MS, next)
-        else {
-          memory.free(message)
-          if (waiting.shift() !== undefined && waiting.length > 0) clock.soon(next)
-        }
-      },
-      closed: () => {},
-    })
-    const next = (): void => {
-      if (waiting[0] !== undefined && !this.#closed) applyFirst.message(waiting[0])
-    }
-    return closeOnMalformed(link, logger, {
-      message: (message) => {
-        turnBeganMs ??= clock.now()
-        endTurn()
-        const mayApply = waiting.length === 0 && clock.now() - turnBeganMs < SNAPSHOT_TURN_MS
-        if (mayApply && this.#applySnapshot(link, message)) return
-        if (waiting.push(memory.copyOf(message)) === 1) clock.soon(next)
-      },
-      closed: () => {
-        waiting.length = 0
-      },
-    })
-  }
-
-  /** Returns false if the message has to be applied again later. */
-  #applySnapshot(link: PeerLink, message: Buffer): boolean {
-    const refused = new Set<number>()
-    const apply = (entry: Entry, slot: number): void => {
-      if (this.#localReplicas.mergeCopied(entry, slot) === 'full') refused.add(slot)
-    }
-    const number = readSnapshotMessage(message, apply, (slot) => {
-      if (this.#table.isPrimary(slot)) {
-        // A merge of many entries takes longer than the timers, which begin with the return.
-        this.#expectMerge()
-        this.#context.checkpoints.keepHolding()
-      }
-      return !this.#context.discards.isPending(slot)
-    })
-    if (number === null) return false
-    if ([...refused].some((slot) => this.#table.isPrimary(slot))) this.#mergeRefused(link.peer)
-    link.send(encodeSnapshotAck(number, refused))
-    return true
-  }
-
-  /** The member will send its entries again. Until then, a deletion of one needs a tombstone. */
-  #mergeRefused({ name }: PeerIdentity): void {
-    const { clock, logger } = this.#context
-    if (this.#mergeUntilMs <= clock.now() + MERGE_MS)
-      logger.warn({ peer: name }, 'no memory for entries that only another member has: they are missing for now')
-    this.#expectMerge(FULL_OWNER_MS)
   }
 
   // Changes of ownership.
@@ -865,19 +766,16 @@ export class Replication {
     })
   }
 
-  /**
-   * Another primary has a higher term. This member has stopped executing requests, and sends the
-   * entries that only it has.
-   */
-  #stepDown(slot: number, by: Term): void {
+  /** Another primary has a higher term. This member has stopped executing requests. */
+  #stepDown(slot: number, before: Term, by: Term): void {
     this.#deposedTotal++
-    this.#watermarks.onDeposed(slot, by)
+    this.#lostSlots.onDeposed(slot, before.history.ms)
     this.#replicas.release(slot)
-    if (this.#deposed.size === 0) this.#context.clock.soon(() => this.#mergeDeposedSlots())
+    if (this.#deposed.size === 0) this.#context.clock.soon(() => this.#announceDeposed())
     addToGroup(this.#deposed, by, slot)
   }
 
-  #mergeDeposedSlots(): void {
+  #announceDeposed(): void {
     const deposed = this.#deposed
     this.#deposed = new Map()
     for (const [term, slots] of deposed) {
@@ -892,21 +790,7 @@ export class Replication {
         CallKind.Terms,
         encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer(),
       )
-      this.#copyMerge.merge(slots, term)
     }
-  }
-
-  #replaceMinorityTerms(nowMs: number): void {
-    if (this.#view.quorum() !== 'most') {
-      this.#majoritySinceMs = null
-      return
-    }
-    this.#majoritySinceMs ??= nowMs
-    const minority = new SlotSet()
-    for (const [term, slots] of this.#table.primariesByTerm()) if (!term.hasQuorum) minority.addAll(slots)
-    if (minority.size === 0) return
-    this.#changedMs = nowMs
-    if (nowMs - this.#majoritySinceMs >= QUORUM_TERM_AFTER_MS) this.#transfer.takeNewTerm(minority, true)
   }
 
   #routesSoon(): void {

@@ -31,8 +31,7 @@ export function absenceOf(
   const found = new Entry()
   // An invalidated entry moves to the removed keys during this call.
   if (store.peek(key, 0, key.length, found)) {
-    // Tombstones of expired entries have no writer.
-    if (found.tombstone && found.writer !== '') return { reason: 'deleted', ms: found.ms }
+    if (found.tombstone) return { reason: 'deleted', ms: found.ms }
     // The next sweep removes such an entry, so its tag was invalidated just now.
     if (found.expiresAtMs === INVALIDATED) return { reason: 'invalidated', ms: nowMs }
     if (found.isExpired(physicalMs)) return { reason: 'expired', ms: found.expiresAtMs + leadMs }

@@ -1,7 +1,7 @@
 /**
  * The invalidation rules of a store: a stamp for each database, and a limited number of prefixes.
  *
- * An entry that was created at or before the stamp of a rule for its key is invisible, and is not
+ * An entry that was written at or before the stamp of a rule for its key is invisible, and is not
  * accepted any more. New versions are above all rules (`highest`), so one comparison is enough for
  * a recent value.
  */
@@ -36,9 +36,7 @@ export class InvalidationRules implements Rules {
     yield* this.prefixes
   }
 
-  covers(key: Bytes, start: number, end: number, createdMs: number, counter: number): boolean {
-    // The milliseconds of a guess are negative.
-    const ms = Math.abs(createdMs)
+  covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean {
     if (ms > this.#highestMs) return false
     if (isAtOrBelow(ms, counter, this.#flushes[databaseOf(key, start)] as Stamp)) return true
     const rule = this.prefixes.size === 0 ? null : this.prefixes.latest(key, start, end)
@@ -46,8 +44,8 @@ export class InvalidationRules implements Rules {
   }
 
   /** `covers` for the rule of a database alone. */
-  flushes(database: number, createdMs: number, counter: number): boolean {
-    return isAtOrBelow(Math.abs(createdMs), counter, this.#flushes[database] as Stamp)
+  flushes(database: number, ms: number, counter: number): boolean {
+    return isAtOrBelow(ms, counter, this.#flushes[database] as Stamp)
   }
 
   latestMs(key: Bytes, start: number, end: number): number {
@@ -73,20 +71,14 @@ export class InvalidationRules implements Rules {
     return true
   }
 
-  /**
-   * Forgets the rules for prefixes up to `oldMs`, and the oldest of too many up to `spreadMs`.
-   * Returns the highest of their stamps.
-   */
-  forget(oldMs: number, spreadMs: number): Stamp | null {
-    let latest: Stamp | null = null
+  /** Forgets the rules for prefixes up to `oldMs`, and the oldest of too many up to `spreadMs`. */
+  forget(oldMs: number, spreadMs: number): void {
     let left = this.prefixes.size
     for (const rule of [...this.prefixes].sort(compareStamps)) {
       if (rule.ms > oldMs && (left <= KEPT_PREFIX_RULES || rule.ms > spreadMs)) break
       this.prefixes.delete(rule)
-      latest = { ms: rule.ms, counter: rule.counter }
       left--
     }
-    return latest
   }
 }
 

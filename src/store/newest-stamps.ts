@@ -47,6 +47,10 @@ export class NewestStamps {
     return this.#msIn.every((ms, database) => ms < this.#indexes.rules.databaseMs(database) || ms === -1)
   }
 
+  msOf(slot: number): number {
+    return this.#msOf[slot] as number
+  }
+
   /** Whether a database has had an entry since the store was cleared. */
   isUsed(database: number): boolean {
     return this.#msIn[database] !== -1

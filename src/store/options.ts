@@ -33,8 +33,8 @@ export const ROOMY_SHARE = 1 / 16
  */
 export const FEW_OWN_SHARE = 1 / 8
 /**
- * Above this part of the memory, tombstones are evicted before live entries. Lower: members that
- * were away discard more of their entries.
+ * Above this part of the memory, tombstones are evicted before live entries. Lower: a repeated
+ * write is more likely to undo a deletion.
  */
 export const TOMBSTONE_SHARE = 0.05
 /**

@@ -12,8 +12,9 @@ import type { Removal } from '../model/removal-reason.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
 import { REMOVED_SHARE } from './options.ts'
 
-/** The reasons that concern a single key. They fit into two bits. */
-const REASONS = ['evicted', 'expired', 'deleted', 'invalidated'] as const
+/** The reasons that concern a single key. */
+const REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'conflict'] as const
+const REASON_CODES = 8
 
 const BUCKET = 8
 /** Two words: the fingerprint, and the time with the reason. A bucket is one cache line. */
@@ -25,7 +26,7 @@ const HASH = new HalfSipHash(1, 2)
 export class RemovedKeys {
   readonly #sinceMs: number
   readonly #buckets: number
-  /** Times are seconds since `#sinceMs`, from 1 on, times four, plus the number of the reason. */
+  /** Times are seconds since `#sinceMs`, from 1 on, times eight, plus the number of the reason. */
   readonly #words: Uint32Array
 
   /** `nowMs` is the time from which on all removals are reported. */
@@ -54,7 +55,7 @@ export class RemovedKeys {
       if ((words[at + 1] as number) < (words[oldest + 1] as number)) oldest = at
     }
     words[oldest] = hash
-    words[oldest + 1] = Math.max(1, Math.floor((ms - this.#sinceMs) / 1000)) * 4 + REASONS.indexOf(reason)
+    words[oldest + 1] = Math.max(1, Math.floor((ms - this.#sinceMs) / 1000)) * REASON_CODES + REASONS.indexOf(reason)
   }
 
   /** The last removal of a key, or the time since which it was not removed. */
@@ -65,14 +66,14 @@ export class RemovedKeys {
     let oldest = Number.POSITIVE_INFINITY
     for (let at = first; at < first + BUCKET_WORDS; at += RECORD_WORDS) {
       const time = words[at + 1] as number
-      if (time > 0 && words[at] === hash) return { reason: REASONS[time % 4] ?? null, ms: this.#msOf(time) }
+      if (time > 0 && words[at] === hash) return { reason: REASONS[time % REASON_CODES] ?? null, ms: this.#msOf(time) }
       oldest = Math.min(oldest, time)
     }
     return { reason: null, ms: this.#msOf(oldest) }
   }
 
   #msOf(time: number): number {
-    return this.#sinceMs + Math.floor(time / 4) * 1000
+    return this.#sinceMs + Math.floor(time / REASON_CODES) * 1000
   }
 
   #bucketOf(hash: number): number {

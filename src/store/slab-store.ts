@@ -23,11 +23,10 @@ import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
 import { AtomicUnit, MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
-import { creationCounter, creationMs } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
-import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
+import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
@@ -122,12 +121,9 @@ export class SlabStore implements Store {
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /** The number of the rule whose entries are being read from the tag index. */
   #tagRule = 0
-  /** Above the rules for tags that were forgotten since the last `forgetRules`, or 0. */
-  #forgottenMs = 0
   /** The last two buffers that were found to be outside the arena, often of a key and a value. */
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
-  readonly #tombstoneMs: number
   readonly #agedMs: (nowMs: number, ageMs: number) => number
   readonly #leadMs: () => number
   readonly #reservedBytes: number
@@ -151,7 +147,6 @@ export class SlabStore implements Store {
     this.#eviction = new EvictionRanking(options.evictionPolicy, this.#ghostBytes)
     this.#reservedBytes = options.reservedBytes ?? 0
     this.#onInvalidated = options.onInvalidated
-    this.#tombstoneMs = options.tombstoneMs
     this.#agedMs = options.agedMs ?? ((nowMs, ageMs) => nowMs - ageMs)
     this.#leadMs = options.leadMs ?? (() => 0)
     this.#maxMemoryBytes = maxMemoryBytes
@@ -162,7 +157,7 @@ export class SlabStore implements Store {
       random,
     )
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
-      if (reason === 'evicted') this.log?.dropped(entry)
+      if (reason !== 'expired') this.log?.dropped(entry)
       options.onDrop?.(entry, slot, reason)
     }
     this.#evictor = new Evictor(
@@ -304,18 +299,16 @@ export class SlabStore implements Store {
   ): ApplyOutcome {
     const { arena, tables, records, rules, writers } = this.#indexes
     this.growthBytes = 0
-    if (rules.covers(entry.key, entry.keyStart, entry.keyEnd, creationMs(entry), creationCounter(entry))) return 'stale'
+    if (rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
     const known = handle !== undefined && handle.revision === this.#revision
     const hash = known ? handle.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
     const old = known
       ? handle.address
       : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
-      const order = records.compareEntry(old, entry)
+      const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
       if (order === 0) return 'same'
       if (order > 0) return 'stale'
-      if (entry.expiresAtMs !== NEVER && !entry.needsTombstone)
-        entry.needsTombstone = records.lastsLongerThan(old, entry.expiresAtMs)
     }
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES)
       return 'full'
@@ -420,6 +413,10 @@ export class SlabStore implements Store {
     return this.#indexes.bytesFor(entry)
   }
 
+  get evictsAnyKey(): boolean {
+    return this.#eviction.scope === 'all'
+  }
+
   isEvictable({ expiresAtMs }: Entry): boolean {
     return this.#eviction.scope === 'all' || (this.#eviction.scope === 'volatile' && expiresAtMs !== NEVER)
   }
@@ -473,8 +470,7 @@ export class SlabStore implements Store {
     this.#revision++
     const { records } = this.#indexes
     records.readInto(address, this.#scanned)
-    // On disk, a tombstone protects its key until a checkpoint does.
-    if (!this.#scanned.tombstone) this.log?.dropped(this.#scanned)
+    this.log?.dropped(this.#scanned)
     if (evictedMs !== undefined) this.#evictor.remember(this.#scanned, hash, records.lastAccessOf(address), evictedMs)
     this.#remove(address)
     this.#clearIfEmpty()
@@ -519,6 +515,10 @@ export class SlabStore implements Store {
 
   slotEntries(slot: number): number {
     return this.#indexes.tables.count(slot)
+  }
+
+  slotNewestMs(slot: number): number {
+    return this.#newest.msOf(slot)
   }
 
   slotBytes(slot: number): number {
@@ -593,8 +593,7 @@ export class SlabStore implements Store {
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
-    const agedMs = this.#agedMs(nowMs, this.#tombstoneMs)
-    const more = this.#sweeper.sweep(nowMs, nowMs + this.#leadMs(), agedMs, maxSteps, mayDrop)
+    const more = this.#sweeper.sweep(nowMs, nowMs + this.#leadMs(), maxSteps, mayDrop)
     const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
     if (hadEntries) this.#clearIfEmpty()
     return more || makesRoom || hasTagRules || this.hasHiddenEntries
@@ -623,7 +622,7 @@ export class SlabStore implements Store {
   isInvalidated(entry: Entry): boolean {
     const { rules, tagRules } = this.#indexes
     if (entry.tagsLength > 0 && tagRules.covers(entry)) return true
-    return rules.covers(entry.key, entry.keyStart, entry.keyEnd, creationMs(entry), creationCounter(entry))
+    return rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)
   }
 
   invalidateTags(rules: readonly TagRule[], nowMs: number): void {
@@ -635,18 +634,16 @@ export class SlabStore implements Store {
     // The log on disk can have any number of rules.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
-    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(Number.NEGATIVE_INFINITY, stampMs))
+    if (isOverfull) tagRules.forget(Number.NEGATIVE_INFINITY, stampMs)
   }
 
-  forgetRules(nowMs: number, keepsOld: boolean = false): Stamp | null {
-    const oldMs = keepsOld ? Number.NEGATIVE_INFINITY : this.#agedMs(nowMs, this.#tombstoneMs)
+  forgetRules(nowMs: number, keepsOld: boolean = false): void {
+    const oldMs = keepsOld ? Number.NEGATIVE_INFINITY : this.#agedMs(nowMs, RULE_MS)
     const spreadMs = this.#agedMs(nowMs, MIN_RULE_MS)
     const { invisible, rules, tagRules } = this.#indexes
-    const ms = Math.max(this.#forgottenMs, tagRules.forget(oldMs, spreadMs))
-    this.#forgottenMs = 0
+    tagRules.forget(oldMs, spreadMs)
     // Entries that wait for their removal must stay invisible.
-    const latest = invisible.length > 0 ? null : rules.forget(oldMs, spreadMs)
-    return ms > (latest?.ms ?? 0) ? { ms, counter: 0 } : latest
+    if (invisible.length === 0) rules.forget(oldMs, spreadMs)
   }
 
   beginLoad(): void {
@@ -948,14 +945,10 @@ export class SlabStore implements Store {
   }
 }
 
-/**
- * The same version as an expired entry. It is not simply removed, because another copy may have
- * an older value without the tag, which would return.
- */
+/** The same version as an expired entry, which only its primary removes. */
 function endOf(entry: Entry): Entry {
   const ended = entry.copy(false)
   ended.expiresAtMs = INVALIDATED
-  ended.needsTombstone = true
   return ended
 }
 

@@ -65,7 +65,7 @@ export interface StoreOptions {
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
-   * The highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. Tombstones and rules age by
+   * The highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. Rules age by
    * it. Default: `nowMs - ageMs`, which is right for a clock that never steps.
    */
   readonly agedMs?: (nowMs: number, ageMs: number) => number
@@ -141,7 +141,7 @@ export interface Rules extends Iterable<InvalidationRule> {
   readonly isFull: boolean
   /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
   readonly highest: Stamp
-  /** Whether an entry of the key `key[start, end)` with this creation stamp is invisible. */
+  /** Whether an entry of the key `key[start, end)` with this stamp is invisible. */
   covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean
   /** The milliseconds of the last flush of a database. -1 without one. */
   databaseMs(database: number): number
@@ -192,11 +192,10 @@ export interface Store {
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
 
   /**
-   * Stores the entry if it wins against the stored one (`model/creation.ts`) and no rule covers
-   * it. Copies all bytes, except as in `model/large-value.ts`. May set `needsTombstone` of the
-   * given entry, and may evict others. The slot, and the position from a `peek` at this key, can be
-   * passed. The value can be that of the stored entry, changed in place. `delta` is for the log.
-   * O(1).
+   * Stores the entry if its version is above the stored one and no rule covers it. Copies all
+   * bytes, except as in `model/large-value.ts`. May evict others. The slot, and the position from a
+   * `peek` at this key, can be passed. The value can be that of the stored entry, changed in place.
+   * `delta` is for the log. O(1).
    */
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 
@@ -245,6 +244,9 @@ export interface Store {
 
   /** Whether the policy allows to evict a live entry like this one. */
   isEvictable(entry: Entry): boolean
+
+  /** Whether the eviction policy protects no entry. */
+  readonly evictsAnyKey: boolean
 
   /**
    * Evicts one entry from the part of `slots` that is in `ownSlots`, or removes an expired one, but
@@ -308,6 +310,9 @@ export interface Store {
   /** About the memory of these entries. O(1). */
   slotBytes(slot: number): number
 
+  /** The milliseconds of the highest version that the slot has had, or 0. O(1). */
+  slotNewestMs(slot: number): number
+
   /**
    * Number of entries of a slot and database without tombstones. Expired entries that were not
    * removed yet count. O(1).
@@ -341,8 +346,8 @@ export interface Store {
   slotDigest(slot: number): SlotDigest
 
   /**
-   * Removes up to `most` entries of a slot without events, because the copy was moved to another
-   * member. Returns their number, which is below `most` only if none is left. O(removed entries).
+   * Removes up to `most` entries of a slot without events, because the copy is deleted or
+   * replaced. Returns their number, which is below `most` only if none is left. O(removed entries).
    */
   dropSlot(slot: number, most: number): number
 
@@ -384,11 +389,10 @@ export interface Store {
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
 
   /**
-   * Removes the rules for prefixes and tags older than `tombstoneMs`, and the oldest of too many.
-   * Returns the highest of their stamps, or `null`. Entries below it are accepted again, so the
-   * caller must make sure that none arrives. With `keepsOld`, only the number of rules counts.
+   * Removes the rules for prefixes and tags older than `RULE_MS`, and the oldest of too many.
+   * Entries below them are accepted again. With `keepsOld`, only the number of rules counts.
    */
-  forgetRules(nowMs: number, keepsOld?: boolean): Stamp | null
+  forgetRules(nowMs: number, keepsOld?: boolean): void
 
   /**
    * Until `endLoad`, entries are applied faster, because they are added to the indexes for searches

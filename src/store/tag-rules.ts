@@ -78,21 +78,18 @@ export class TagRules {
 
   /**
    * Forgets applied rules that were created up to `oldMs`, and the oldest of too many, if they were
-   * learned up to `spreadMs`. Returns a time above their stamps, or 0.
+   * learned up to `spreadMs`.
    */
-  forget(oldMs: number, spreadMs: number): number {
-    let aboveMs = 0
+  forget(oldMs: number, spreadMs: number): void {
     let count = 0
     for (const { hash, ms, number, learnedMs, isReplaced } of this.#rules) {
       if (!isReplaced) {
         const isKept = ms > oldMs && this.#byHash.size <= KEPT_TAG_RULES
         if (isKept || number > this.applied || learnedMs > spreadMs) break
         this.#byHash.delete(hash)
-        aboveMs = Math.max(aboveMs, ms + 1)
       }
       count++
     }
     this.#rules.splice(0, count)
-    return aboveMs
   }
 }

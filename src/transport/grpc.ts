@@ -373,7 +373,7 @@ function loadMethods(): Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> {
     responseSerialize: (payload) => payload,
     responseDeserialize: decodePayload,
   })
-  return { request: method('Request'), replication: method('Replication'), bulk: method('Bulk') }
+  return { request: method('Request'), replication: method('Replication') }
 }
 
 const PAYLOAD_TAG = 0x0a

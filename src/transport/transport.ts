@@ -47,10 +47,10 @@ export interface ExchangeTransport {
   onExchange(handle: (message: Buffer, from: Address, respond: (response: Buffer) => void) => void): void
 }
 
-/** Separate channels, so that snapshots delay neither requests nor heartbeats. */
-export type Channel = 'request' | 'replication' | 'bulk'
+/** Separate channels, so that replication delays no request. */
+export type Channel = 'request' | 'replication'
 
-export const CHANNELS: readonly Channel[] = ['request', 'replication', 'bulk']
+export const CHANNELS: readonly Channel[] = ['request', 'replication']
 
 export interface MessageStream {
   /**

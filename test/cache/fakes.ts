@@ -81,33 +81,12 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     return route === 'here' && this.locked.has(slot) ? null : route
   }
 
-  /**
-   * By slot: entries that this member lacks and other copies have. They are applied when they are
-   * fetched.
-   */
-  readonly elsewhere = new Map<number, Entry[]>()
-  readonly askedFor: string[] = []
-
-  get hasIncompleteSlots(): boolean {
-    return this.elsewhere.size > 0
-  }
-
   admission(slot: number): Admission {
     const route = this.route(slot)
-    if (route === 'here') return this.elsewhere.has(slot) ? 'fetch' : 'execute'
+    if (route === 'here') return 'execute'
     return route === null || this.importing.has(slot) ? 'wait' : 'forward'
   }
 
-  fetchKeys(keys: readonly Buffer[], slot: number, done: () => void): void {
-    for (const key of keys) this.askedFor.push(key.toString())
-    this.#network.clock.after(this.fetchMs, () => {
-      for (const entry of this.elsewhere.get(slot) ?? []) this.store.apply(entry, this.hybrid.physicalMs(), slot)
-      done()
-    })
-  }
-
-  /** Duration of `fetchKeys`. */
-  fetchMs = 1
   readonly locked = new Set<number>()
 
   lockSlots(slots: Iterable<number>): void {
@@ -143,12 +122,9 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   hasJoined = true
   hasUnconfirmedSlots = false
   wasPaused = false
-  mayMerge = false
-  isInMinority = false
   hasReplicaOverLimit = false
   copiesHaveRoom = (): boolean => true
   makeRoomInCopies = (): boolean => true
-  mayBeBehind = (_slot: number): boolean => false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()
 
@@ -245,7 +221,23 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   write(entry: Entry, slot: number, place?: EntryHandle): 'applied' | 'same' | 'stale' | 'full' {
     const { ms, counter, writer, tombstone, expiresAtMs } = entry
     this.written.push({ key: entry.keyBytes().toString(), tombstone, ms, counter, writer, expiresAtMs })
-    return this.store.apply(entry, this.hybrid.physicalMs(), slot, place)
+    const result = this.store.apply(entry, this.hybrid.physicalMs(), slot, place)
+    if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd)
+    return result
+  }
+
+  /** The keys of the writes that would count if this member were deposed. */
+  logged: string[] = []
+
+  logWrite(key: Buffer, start: number, end: number): void {
+    this.logged.push(key.toString('utf8', start, end))
+  }
+
+  unacknowledged(write: () => void): () => void {
+    const { length } = this.logged
+    write()
+    const withheld = this.logged.splice(length)
+    return () => void this.logged.push(...withheld)
   }
 
   /** What this member knows about the slots of the member `name`. */

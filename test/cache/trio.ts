@@ -10,7 +10,6 @@ import { operationRequest, transactionRequest } from '../../src/cache/remote/rem
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
 import { ReplicaReads } from '../../src/cache/replica-reads.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import type { Term } from '../../src/placement/index.ts'
 import type { StoreOptions } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { singleMemberInfo } from '../support/fake-topology.ts'
@@ -93,8 +92,6 @@ export function trio(options: Partial<StoreOptions> = {}): Trio {
   return { clock, network, a, b, c }
 }
 
-export function term(name: string, ms: number): Term {
-  return { ms, counter: 0, name, generation: 1, hasQuorum: true }
-}
+export { term } from '../support/terms.ts'
 
 export const SLOT = slotOf(Buffer.from('k'))

@@ -19,13 +19,12 @@ async function register({ url }: Process, address: string): Promise<[number, str
   return [answer.status, ((await answer.json()) as { state: string }).state]
 }
 
-test('two separate members become one cluster, and then one leaves', async () => {
+test('an empty member that has started later joins without a loss of keys, and then leaves', async () => {
   const clusters = ['east', 'west'].map((name) => new Processes([name]))
   try {
     for (const group of clusters) await group.startAll()
     const [east, west] = clusters.map(({ members }) => [...members.values()][0]) as [Process, Process]
-    await setPairs(east.url, { east: 1 })
-    await setPairs(west.url, { west: 2 })
+    await setPairs(east.url, { east: 1, west: 2 })
     const gossip = (await report(west)).members[0]?.addresses.gossip as string
     assert.equal(await register(east, gossip), [202, 'asked'])
     const names = async (member: Process): Promise<string> =>

@@ -56,32 +56,6 @@ test('every entry is decoded as it was encoded, into a reused object', () => {
   )
 })
 
-test('a creation stamp takes nine bytes, also for a guess, and must not be later than the version', () => {
-  const decode = (entry: Held): Held => read(decodeEntry(new ByteReader(encode(entry)), new Entry()))
-  for (const ms of [1, SAMPLE.ms, -SAMPLE.ms]) {
-    const entry = { ...SAMPLE, created: { ms, counter: 300 } }
-    assert.equal(decode(entry), entry)
-    assert.is(encode(entry).length, encode(SAMPLE).length + 9)
-    const changed = { ...entry, base: { ms: SAMPLE.ms - 1, counter: 400 } }
-    assert.equal(decode(changed), changed)
-  }
-  assert.throws(() => decode({ ...SAMPLE, created: { ms: SAMPLE.ms + 1, counter: 0 } }), /created after/)
-})
-
-test('the flag needsTombstone is sent only for entries that expire', () => {
-  for (const [expiresAtMs, outlived, told] of [
-    [5000, true, true],
-    [5000, false, false],
-    [NEVER, true, false],
-  ] as const) {
-    const entry = fill(new Entry(), { ...SAMPLE, expiresAtMs })
-    entry.needsTombstone = outlived
-    const writer = new ByteWriter(8)
-    encodeEntry(writer, entry)
-    assert.is(decodeEntry(new ByteReader(writer.toBuffer()), new Entry()).needsTombstone, told)
-  }
-})
-
 test('no entry has more overhead than documented', () => {
   fc.assert(
     fc.property(held, (entry) => {

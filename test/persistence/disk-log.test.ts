@@ -160,25 +160,24 @@ test('entries that were dropped or evicted stay away', async () => {
   assert.is(after.store.stats().entries, process.store.stats().entries)
 })
 
-test('no checkpoint of a damaged log counts', async () => {
+test('the records of copies are loaded from the last whole one on, and a damaged log is not intact', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
   for (const ms of [100, 200]) {
     clock.advance(2000)
     process.write('a', `before ${ms}`, ms)
     clock.advance(2000)
-    process.log.checkpoints.fill(ms, 5, 7)
-    process.log.writeCheckpoints()
+    process.log.writeCopies(Buffer.from(`all ${ms}`), true)
+    process.log.writeCopies(Buffer.from(`some ${ms}`), false)
   }
   clock.advance(2000)
-  const recovered = async (): Promise<number[]> => {
-    const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
-    return [...after.recovered.checkpoints.subarray(4, 8)]
-  }
-  assert.equal(await recovered(), [0, 200, 200, 0])
+  const restart = async (): Promise<Process['log']> =>
+    (await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))).log
+  const { copies, wasIntact } = await restart()
+  assert.equal([copies.map(String), wasIntact], [['all 200', 'some 200'], true])
   const bytes = process.disk.files.get('log-1')?.bytes as Buffer
   bytes.write('?', bytes.indexOf('before 200'))
-  assert.equal(await recovered(), [0, 0, 0, 0])
+  assert.not((await restart()).wasIntact)
 })
 
 test('close syncs the last change, also while an earlier sync is in progress', async () => {
@@ -296,8 +295,8 @@ test('while the same keys are overwritten, the files have at most three times th
 })
 
 for (const [format, release] of [
-  [4, 'an earlier'],
-  [6, 'a later'],
+  [5, 'an earlier'],
+  [7, 'a later'],
 ] as const) {
   test(`files of ${release} format are refused with advice, and stay as they are`, async () => {
     const clock = new FakeClock()
@@ -308,7 +307,7 @@ for (const [format, release] of [
     const refusal = await Process.start(clock, other).catch((error: Error) => error.message)
     assert.is(
       refusal,
-      `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 5): ` +
+      `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 6): ` +
         'start that release again, and move the entries with backup and restore (docs/guides/backup.md)',
     )
     assert.equal([[...other.files.keys()], other.usedBytes], [[...disk.files.keys()], disk.usedBytes])

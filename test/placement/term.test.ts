@@ -1,19 +1,18 @@
 /** Terms: all members prefer the same one of two. */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../src/lib/bytes.ts'
-import { compareTerms, decodeTerm, encodeTerm, sameTerm, type Term } from '../../src/placement/term.ts'
+import { compareTerms, decodeTerm, encodeTerm, sameHistory, sameTerm, type Term } from '../../src/placement/term.ts'
+import { forked, term, transferred } from '../support/terms.ts'
 
 const test = suite('term')
 
-const minority = (ms: number, counter: number, name: string, generation: number = 1): Term => ({
-  ms,
-  counter,
-  name,
-  generation,
-  hasQuorum: false,
-})
+const minority = (ms: number, counter: number, name: string, generation: number = 1): Term => {
+  const first = term(name, ms, false, generation)
+  return { ...first, counter, history: { ...first.history, counter } }
+}
 const hasQuorum = (ms: number, counter: number, name: string, generation: number = 1): Term => ({
   ...minority(ms, counter, name, generation),
   hasQuorum: true,
@@ -22,6 +21,8 @@ const hasQuorum = (ms: number, counter: number, name: string, generation: number
 /** Ascending. */
 const LADDER: readonly (Term | null)[] = [
   null,
+  { ...minority(9, 0, 'a'), isProvisional: true },
+  { ...hasQuorum(7, 0, 'a'), isProvisional: true },
   minority(0, 0, 'a'),
   minority(5, 0, 'a'),
   minority(5, 0, 'b'),
@@ -42,11 +43,13 @@ const terms: fc.Arbitrary<Term> = fc.record(
     name: fc.constantFrom('a', 'b', 'ü'.repeat(127)),
     generation: fc.constantFrom(0, 1, 2 ** 48 - 1),
     hasQuorum: fc.boolean(),
+    isProvisional: fc.boolean(),
+    history: fc.constant(forked(term('founder', 9), term('source', 1, true, 5), 7).history),
   },
   { noNullPrototype: true },
 )
 
-test('a quorum term wins, then the later stamp, then the larger name, and any term wins against none', () => {
+test('a term that is not provisional wins, then a quorum term, the later stamp and the larger name', () => {
   for (const [i, a] of LADDER.entries()) {
     for (const [j, b] of LADDER.entries()) assert.is(Math.sign(compareTerms(a, b)), Math.sign(i - j), `${i} and ${j}`)
   }
@@ -106,6 +109,8 @@ test('a repeated term is the same object, and another one is not', () => {
     { ...own, counter: 4 },
     { ...own, generation: 2 },
     { ...own, hasQuorum: false },
+    { ...own, isProvisional: true },
+    { ...own, history: term('jackdaw-0', 5).history },
     { ...own, name: 'jackdaw-2' },
     { ...own, from: { name: 'jackdaw-0', generation: 1 } },
     { ...own, from: { name: 'jackdaw-0', generation: 2 } },
@@ -114,6 +119,12 @@ test('a repeated term is the same object, and another one is not', () => {
   // After many other terms, it is decoded again.
   for (let i = 0; i < 200; i++) read(hasQuorum(80_000 + i, 0, 'a'))
   assert.equal(read(own), own)
+})
+
+test('a transfer continues a history, and a failover of another member or time does not', () => {
+  const first = term('a', 5)
+  assert.ok(sameHistory(first, transferred(term('a', 5), 'b', 9)))
+  for (const other of [term('b', 5), term('a', 6)]) assert.not(sameHistory(first, other))
 })
 
 test.run()

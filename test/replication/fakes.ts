@@ -2,6 +2,7 @@
  * Minimal fakes for the parts of replication: a link between two handlers, calls that take a
  * millisecond, a recorder of stream events, and a store.
  */
+
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -12,17 +13,16 @@ import type { RequestBatch } from '../../src/model/request-batch.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import type { Term } from '../../src/placement/index.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
-import { Checkpoints } from '../../src/replication/core/checkpoints.ts'
 import type { Context, Members } from '../../src/replication/core/context.ts'
 import { Discards } from '../../src/replication/core/discards.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
 import { SlotTable } from '../../src/replication/core/slot-table.ts'
-import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
 import type { DigestCheck, ReplicaStatus } from '../../src/replication/stream/frames.ts'
 import type { ReceiverEvents, ReplicationReceiver } from '../../src/replication/stream/receiver.ts'
 import { UNLIMITED } from '../../src/replication/stream/replica-memory.ts'
 import { ReplicaState, type ReplicationSender, type SenderEvents } from '../../src/replication/stream/sender.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
+import type { EvictionPolicy } from '../../src/store/store.ts'
 import type { FakeClock } from '../support/fake-clock.ts'
 
 export const DELAY_MS = 1
@@ -31,9 +31,7 @@ export function peer(name: string, generation: number = 1): PeerIdentity {
   return { name, generation }
 }
 
-export function term(name: string, ms: number, hasQuorum: boolean = true, generation: number = 1): Term {
-  return { ms, counter: 0, name, generation, hasQuorum }
-}
+export { term } from '../support/terms.ts'
 
 export function entry(key: string, value: string, ms: number, counter: number = 0, writer: string = 'a'): Entry {
   const made = new Entry().setKey(Buffer.from(key)).setValue(Buffer.from(value)).setVersion(ms, counter, writer)
@@ -41,8 +39,8 @@ export function entry(key: string, value: string, ms: number, counter: number = 
   return made
 }
 
-export function newStore(maxMemoryBytes: number = 512 * 1024 * 1024): Store {
-  return createStore({ maxMemoryBytes, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 }, new SeededRandom(1))
+export function newStore(evictionPolicy: EvictionPolicy = 'allkeys-lru'): Store {
+  return createStore({ maxMemoryBytes: 512 * 1024 * 1024, evictionPolicy, tombstoneMs: 900_000 }, new SeededRandom(1))
 }
 
 /** A slot table whose events have no listener. */
@@ -53,7 +51,7 @@ export function newTable(): SlotTable {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
-    onFailover: () => {},
+    onHistoryChanged: () => {},
   })
 }
 
@@ -62,6 +60,7 @@ export const ALL_LIVE: Members = {
   unknown: () => [],
   unreachable: () => [],
   isAnyAbsent: () => false,
+  isStandalone: () => false,
   voters: () => ({ mayRun: new Map(), isLoaded: true }),
 }
 
@@ -75,7 +74,6 @@ export function contextOf(
     logger: SILENT,
     store: newStore(),
     relayedCalls: given.calls,
-    watermarks: new WatermarkTable(),
     members: ALL_LIVE,
     partition: 'serve' as const,
     leaving: () => false,
@@ -87,10 +85,11 @@ export function contextOf(
     routesChangedSoon: () => {},
     tablePublished: () => {},
     replicaDropped: () => {},
+    conflicted: () => {},
+    mayCopiesReturn: () => false,
     ...given,
   }
-  const discards = new Discards(context)
-  return { checkpoints: new Checkpoints({ ...context, discards }, given.table), discards, ...context }
+  return { discards: new Discards(context), ...context }
 }
 
 /**
@@ -184,12 +183,13 @@ export class Recorder implements ReceiverEvents {
     this.events.push('end of unit')
   }
 
-  dropped(_session: ReplicationReceiver, read: Entry): void {
-    this.events.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
+  dropped(_session: ReplicationReceiver, read: Entry, isConflict: boolean): void {
+    const what = isConflict ? 'conflict' : 'drop'
+    this.events.push(`${what} ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
   }
 
-  follow(_session: ReplicationReceiver, under: Term, slots: SlotSet, fresh: boolean): void {
-    this.events.push(`follow ${describeTerm(under)}: ${[...slots]}${fresh ? ' fresh' : ''}`)
+  follow(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[], fresh: boolean): void {
+    this.events.push(`follow ${describeTerm(under)}: ${checks.map(describeCheck)}${fresh ? ' fresh' : ''}`)
   }
 
   unfollow(_session: ReplicationReceiver, slots: SlotSet): void {
@@ -208,13 +208,7 @@ export class Recorder implements ReceiverEvents {
     this.events.push(`transfer ${number} ${describeTerm(under)}: ${[...slots]}`)
   }
 
-  heldCheckpoints(): void {}
-
   invalidated(): void {}
-
-  watermarks(watermarks: PurgeWatermarksBySlot): void {
-    this.events.push(`watermarks ${[...watermarks].map(([slot, { ms, counter }]) => `${slot}@${ms}-${counter}`)}`)
-  }
 
   gap(): void {
     this.events.push('gap')

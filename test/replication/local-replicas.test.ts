@@ -2,25 +2,21 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CommandRunner, HashCommand, putString, stringBytes } from '../../src/collections/index.ts'
-import { ByteReader } from '../../src/lib/bytes.ts'
-import { CallKind } from '../../src/model/call-kind.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { ValueKind } from '../../src/model/item.ts'
-import { SlotSet } from '../../src/model/slot-set.ts'
 import { sameTerm } from '../../src/placement/index.ts'
-import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { ReplicaState } from '../../src/replication/stream/sender.ts'
-import { entry, peer, term } from './fakes.ts'
+import { entry, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
 const test = suite('local replicas')
 
-test('writes to one key in one message are applied in order, and an older one among them is not applied', () => {
+test('writes to one key in one message are applied in order', () => {
   const scene = new Scene().streamed(EARLIER, 'before')
   const sender = scene.of(EARLIER.name)
   for (const [i, length] of [3, 2000, 1, 4, 2].entries())
-    sender.writeEntry(entry(KEY, String(i).repeat(length), EARLIER.ms + (i === 4 ? 3 : 10 + i), 0, EARLIER.name))
+    sender.writeEntry(entry(KEY, String(i).repeat(length), EARLIER.ms + 10 + i, 0, EARLIER.name))
   for (let i = 0; i < 40; i++)
     sender.writeEntry(entry(`{${KEY}}${i % 20}`, String(i), EARLIER.ms + 100 + i, 0, EARLIER.name))
   scene.pass(10)
@@ -29,19 +25,34 @@ test('writes to one key in one message are applied in order, and an older one am
     assert.ok(scene.store.peek(Buffer.from(key), 0, key.length, found))
     return found.valueBytes().toString()
   }
-  assert.is(stored(KEY), '3333')
+  assert.is(stored(KEY), '44')
   for (let i = 0; i < 20; i++) assert.is(stored(`{${KEY}}${i}`), String(20 + i))
   assert.is(scene.store.slotEntries(SLOT), 21)
 })
 
-test('a late entry of a former primary must be merged, whether the copy is in sync or not', () => {
-  for (const isInSync of [false, true]) {
-    const scene = new Scene().streamed(LATER, 'v').compared(LATER, isInSync)
-    assert.not(scene.table.needsMerge(SLOT))
-    scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}late`, 'v', EARLIER.ms + 1, 0, EARLIER.name))
-    scene.pass(10)
-    assert.ok(scene.table.needsMerge(SLOT))
-  }
+test('the copy of another history is emptied, and a late entry of its primary is not stored', () => {
+  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
+  scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}early`, 'v', LATER.ms + 5, 0, EARLIER.name))
+  scene.pass(10).streamed(LATER, 'w')
+  scene.of(EARLIER.name).writeEntry(entry(`{${KEY}}late`, 'v', LATER.ms + 6, 0, EARLIER.name))
+  assert.equal([scene.pass(10).store.slotEntries(SLOT), scene.table.isCopyComplete(SLOT)], [1, false])
+  assert.equal([scene.localReplicas.replacedEntriesTotal, scene.localReplicas.differedTotal], [2, 0])
+})
+
+test('a copy that equals that of a new primary is in sync at once', () => {
+  const scene = new Scene().streamed(EARLIER, 'v')
+  const checks = [{ slot: SLOT, digest: scene.store.slotDigest(SLOT) }]
+  scene.of(LATER.name).write((frames) => frames.follow(LATER, checks, false))
+  assert.ok(scene.pass(10).table.isInSync(SLOT) && scene.hasCopy)
+})
+
+test('a copy that may take its slot back follows no other primary', () => {
+  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
+  scene.isClaimed = true
+  const copy = scene.streamed(LATER, 'w').streams.copyOf(SLOT)
+  const found = new Entry()
+  assert.ok(scene.store.peek(Buffer.from(KEY), 0, KEY.length, found))
+  assert.equal([copy?.term, copy?.isComplete, String(found.valueBytes())], [EARLIER, true, 'v'])
 })
 
 test('a snapshot of a former primary is ignored', () => {
@@ -52,31 +63,12 @@ test('a snapshot of a former primary is ignored', () => {
   assert.is(scene.store.slotEntries(SLOT), 2)
 })
 
-test('an in-sync copy takes an earlier version after an eviction, and is out of sync without one', () => {
-  for (const isEvicted of [true, false]) {
-    const scene = new Scene().streamed(EARLIER, 'later').compared(EARLIER, true)
-    const sender = scene.of(EARLIER.name)
-    if (isEvicted) sender.writeDrop(entry(KEY, 'later', EARLIER.ms + 1, 0, EARLIER.name), false)
-    sender.writeEntry(entry(KEY, 'new', EARLIER.ms - 50, 0, EARLIER.name))
-    const found = new Entry()
-    assert.ok(scene.pass(10).store.peek(Buffer.from(KEY), 0, KEY.length, found))
-    assert.is(found.valueBytes().toString(), isEvicted ? 'new' : 'later')
-    assert.is(scene.table.isInSync(SLOT), isEvicted)
-  }
-})
-
-test('a copy with entries to merge does not accept a transfer', () => {
-  const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
-  const calls = scene.network.join(peer(EARLIER.name))
-  const accepted: number[] = []
-  for (const into of ['none', peer(EARLIER.name)] as const) {
-    scene.table.markMerged(SLOT, into)
-    calls.call('me', CallKind.TransferOffer, encodeSlotSet(SlotSet.of([SLOT])), 100, (_failure, body) =>
-      accepted.push(SlotSet.decode(new ByteReader(body as Buffer, 4)).size),
-    )
-    scene.pass(10)
-  }
-  assert.equal(accepted, [0, 1])
+test('a copy takes what its primary sends, even if the version is earlier', () => {
+  const scene = new Scene().streamed(EARLIER, 'later')
+  scene.of(EARLIER.name).writeEntry(entry(KEY, 'new', EARLIER.ms - 50, 0, EARLIER.name))
+  const found = new Entry()
+  assert.ok(scene.pass(10).store.peek(Buffer.from(KEY), 0, KEY.length, found))
+  assert.is(found.valueBytes().toString(), 'new')
 })
 
 test('a copy that differs from its primary is not in sync until a snapshot was applied', () => {
@@ -107,26 +99,6 @@ test('a later term of the same owner is not another owner', () => {
   scene.localReplicas.statusChanged()
   assert.is(scene.pass(10) && sender.state(SLOT), ReplicaState.NotReplicated)
   assert.ok(sameTerm(scene.table.term(SLOT), LATER))
-})
-
-test('a primary needs a merge after a rival has replaced its minority term by a higher one', () => {
-  const scene = new Scene()
-  const slots = SlotSet.of([SLOT])
-  const [minority, quorum] = [{ ...term('rival', 100), hasQuorum: false }, term('rival', 300)]
-  scene.table.take(SLOT, term('me', 200))
-  const sender = scene.of('rival')
-  sender.write((frames) => frames.follow(minority, slots, false))
-  sender.write((frames) => frames.transfer(0, quorum, slots))
-  scene.pass(10).table.adopt(SLOT, quorum)
-  assert.ok(scene.table.needsMerge(SLOT))
-})
-
-test('a primary needs a merge even if the rival that deposes it has just ended its replication', () => {
-  const scene = new Scene()
-  scene.table.take(SLOT, term('me', 200, false))
-  scene.of('rival').write((frames) => frames.unfollow(SlotSet.of([SLOT])))
-  scene.pass(10).table.adopt(SLOT, term('rival', 100))
-  assert.ok(scene.table.needsMerge(SLOT))
 })
 
 test('a delta is applied to the version before it, and to no other one', () => {

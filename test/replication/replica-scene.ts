@@ -1,6 +1,6 @@
 /**
  * A member with a copy of one slot, and two others, `one` and `other`, that stream the slot to it
- * and receive its copy, over links on which a message takes a millisecond.
+ * over links on which a message takes a millisecond.
  */
 
 import { AtomicUnit } from '../../src/model/atomic-unit.ts'
@@ -9,9 +9,8 @@ import type { Entry } from '../../src/model/entry.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
-import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
-import { CopyState, decodeSlotSet, encodeDeletable, encodeSlotStatus } from '../../src/replication/core/messages.ts'
+import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { Evictions } from '../../src/replication/memory/evictions.ts'
 import { MemoryPressure } from '../../src/replication/memory/memory-pressure.ts'
@@ -19,8 +18,7 @@ import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
-import type { SnapshotJob, SnapshotSender } from '../../src/replication/stream/snapshot.ts'
-import { CopyMerge } from '../../src/replication/sync/copy-merge.ts'
+import { UnassignedCopies } from '../../src/replication/unassigned-copies.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { contextOf, entry, FakeLink, FakeNetwork, IGNORED_EVENTS, newStore, newTable, peer, term } from './fakes.ts'
 
@@ -36,13 +34,13 @@ export class Scene {
   readonly network = new FakeNetwork(this.clock)
   readonly table = newTable()
   readonly localReplicas: LocalReplicas
-  readonly copyMerge: CopyMerge
-  /** The members to which the copy was sent, each time. */
-  readonly sentTo: string[] = []
+  readonly streams: SlotStreams
+  readonly unassigned: UnassignedCopies
   isAssigned = false
-  /** How snapshots end. */
-  isDelivered = true
-  isRefused = false
+  /** Whether this member may take the slot over with its copy. */
+  isClaimed = false
+  /** Whether the owner allows to delete the copy. */
+  isDeletable = true
   readonly #primaries = new Map<string, ReplicationSender>()
 
   constructor() {
@@ -66,54 +64,17 @@ export class Scene {
     const streams = new SlotStreams(context)
     const pressure = new MemoryPressure(context, streams, evictions)
     const transfer = new OwnershipTransfer(context, replicas, streams)
-    const watermarks = {
-      onDeposed: () => {},
-      onEvicted: () => {},
-      onPurged: () => false,
-      discardBelowWatermark: () => 0,
-    }
-    const evictedKeys = { add: () => {}, mayBeReplaced: () => false }
     const rules = { invalidate: () => {} }
-    this.localReplicas = new LocalReplicas(context, {
-      replicas,
-      streams,
-      pressure,
-      transfer,
-      watermarks,
-      evictedKeys,
-      rules,
-    })
-    this.copyMerge = new CopyMerge(context, {
-      replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
-      streams,
-      watermarks,
-    })
-    for (const name of ['one', 'other']) {
-      const calls = this.network.join(peer(name))
-      calls.handle(CallKind.MayDeleteCopy, (_from, _body, respond) =>
-        respond?.(encodeDeletable(SlotSet.of([SLOT]), new Map())),
-      )
-      calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
-        const owner = this.table.term(SLOT)
-        const copy = owner?.name === name ? CopyState.Primary : CopyState.None
-        respond?.(
-          encodeSlotStatus(decodeSlotSet(body), () => ({
-            term: owner,
-            copy,
-            position: ZERO_STAMP,
-            watermark: ZERO_STAMP,
-          })),
+    const isClaimed = (): boolean => this.isClaimed
+    this.streams = streams
+    this.localReplicas = new LocalReplicas(context, { replicas, streams, pressure, transfer, rules, isClaimed })
+    this.unassigned = new UnassignedCopies(context, streams, isClaimed)
+    for (const name of ['one', 'other'])
+      this.network
+        .join(peer(name))
+        .handle(CallKind.MayDeleteCopy, (_from, _body, respond) =>
+          respond?.(encodeSlotSet(SlotSet.of(this.isDeletable ? [SLOT] : []))),
         )
-      })
-    }
-  }
-
-  #snapshotsTo(name: string): SnapshotSender {
-    const send = (job: SnapshotJob): void => {
-      this.sentTo.push(name)
-      this.clock.after(1, () => job.done(this.isDelivered, this.isRefused))
-    }
-    return { isOpen: true, send } as unknown as SnapshotSender
   }
 
   /** The stream of a primary. */
@@ -129,12 +90,12 @@ export class Scene {
     return sender
   }
 
-  /** The owner streams the slot to this member, and a write to it. */
+  /** The owner, whose copy differs, streams the slot to this member, and a write to it. */
   streamed(under: Term, value: string): this {
     const sender = this.of(under.name)
     sender.setState(SLOT, ReplicaState.Streaming)
     sender.noteStateFrame(SlotSet.of([SLOT]))
-    sender.write((frames) => frames.follow(under, SlotSet.of([SLOT]), false))
+    sender.write((frames) => frames.follow(under, [{ slot: SLOT, digest: { high: 1, low: 2 } }], false))
     sender.writeEntry(entry(KEY, value, under.ms + 1, 0, under.name))
     return this.pass(10)
   }
@@ -171,7 +132,7 @@ export class Scene {
   /** Reviews the copies `times` times, a second apart. */
   review(times: number): this {
     for (let i = 0; i < times; i++) {
-      this.copyMerge.review()
+      this.unassigned.review()
       this.pass(1000)
     }
     return this

@@ -9,6 +9,7 @@ import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { shuffle } from '../../src/lib/random.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
+import type { NodeOptions } from '../../src/node/node.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
@@ -144,9 +145,14 @@ function describeSteps(steps: readonly Step[]): string {
   return steps.map(({ value, status }) => `${value === undefined ? 'delete' : `set ${value}`} ${status}`).join(', ')
 }
 
-function started(seed: number, nodes: number, replicas: number): { run: Cluster; writers: Writers } {
+function started(
+  seed: number,
+  nodes: number,
+  replicas: number,
+  node: Partial<NodeOptions> = {},
+): { run: Cluster; writers: Writers } {
   const network = { loss: (seed % 3) * 0.02, duplication: 0.02, maxDelayMs: 1 + (seed % 6) * 3 }
-  const run = cluster({ nodes, seed, replicas, network })
+  const run = cluster({ nodes, seed, replicas, network, node })
   run.startAll()
   run.untilReady()
   run.untilAgreed()
@@ -201,7 +207,8 @@ for (const { nodes, replicas, seeds } of [
 
 for (const seed of [300, 319]) {
   test(`one-way cuts: a replaced primary that has not learned of it acknowledges nothing, not even a write without effect (seed ${seed})`, () => {
-    const { run, writers } = started(seed, 3, 1)
+    // A deposed primary would have evictable keys removed.
+    const { run, writers } = started(seed, 3, 1, { evictionPolicy: 'noeviction' })
     for (let round = 0; round < ROUNDS; round++) {
       writers.start()
       run.clock.advance(1000 + run.random.next() * 3000)

@@ -9,7 +9,6 @@ import * as assert from 'uvu/assert'
 import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
-import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: anti-entropy')
@@ -189,55 +188,6 @@ test('an entry that a replica did not get from any primary is replaced, even if 
   run.clock.advance(100)
   assert.is(value, 'value-7')
   run.close()
-})
-
-test('an entry that only one copy has is kept until it is merged, however long that takes', () => {
-  const isOpen = Object.getOwnPropertyDescriptor(SnapshotSender.prototype, 'isOpen') as PropertyDescriptor
-  try {
-    const run = filled(5)
-    const alone = run.instance('jackdaw-1')
-    const cutOff = (): void => {
-      for (const far of run.instances.values()) {
-        if (far === alone) continue
-        run.network.cut(alone.host, far.host)
-        run.network.cut(far.host, alone.host)
-      }
-    }
-    // One copy crashes and the other is cut off. A third member serves the slot without its
-    // entries.
-    run.kill('jackdaw-2')
-    run.clock.advance(5000)
-    cutOff()
-    run.start('jackdaw-2')
-    cutOff()
-    run.clock.advance(20_000)
-    // Allow snapshots to the isolated member, but none from it.
-    Object.defineProperty(SnapshotSender.prototype, 'isOpen', {
-      configurable: true,
-      get(this: SnapshotSender) {
-        return this.peer.name === alone.name && isOpen.get?.call(this)
-      },
-    })
-    run.network.joinAll()
-    run.clock.advance(30_000)
-    const waiting = sum(run, ({ node }) => node.stats().replication.replicaSlotsOutOfSync)
-    assert.ok(waiting > 20, `${waiting} slots wait`)
-    Object.defineProperty(SnapshotSender.prototype, 'isOpen', isOpen)
-    // A review, and the merges.
-    run.clock.advance(10_000)
-    run.untilAgreed()
-    let open = KEYS
-    for (let i = 0; i < KEYS; i++) {
-      get([...run.instances.values()][i % 3] as Instance, `key-${i}`, (error, value) => {
-        open--
-        assert.equal([error, value], [null, `value-${i}`])
-      })
-    }
-    run.runUntil(() => open === 0, 5000, 'the keys to be read')
-    run.close()
-  } finally {
-    Object.defineProperty(SnapshotSender.prototype, 'isOpen', isOpen)
-  }
 })
 
 test.run()

@@ -1,18 +1,19 @@
 /**
- * Tombstones and invalidation rules age by monotonic time. A step of cluster time purges none of
- * them, and makes no member discard the only copy of an entry.
+ * Invalidation rules age by monotonic time. A step of cluster time ends none of them early, and
+ * makes no member discard the only copy of an entry.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/model/errors.ts'
+import { RULE_MS } from '../../src/model/invalidation-rule.ts'
+import { TOMBSTONE_MS } from '../../src/node/options.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf } from '../support/operations.ts'
 
 const test = suite('simulation: steps of cluster time')
 
 const KEYS = 100
-const TOMBSTONE_MS = 40_000
 const HOUR_MS = 3_600_000
 
 type Finished = (error: CacheError | null) => void
@@ -50,7 +51,9 @@ function found(run: Cluster, prefix: string): number {
 
 /** Has the keys `kept:N`, and the keys `{kept:N}gone` in the same slots. */
 function started(replicas: number): Cluster {
-  const run = cluster({ nodes: 3, seed: 1, replicas, node: { tombstoneMs: TOMBSTONE_MS } })
+  // Only a protected copy replaces a slot that has started empty.
+  const evictionPolicy = replicas === 0 ? 'noeviction' : 'allkeys-lhd'
+  const run = cluster({ nodes: 3, seed: 1, replicas, node: { evictionPolicy } })
   run.startAll()
   run.untilReady()
   write(run, 'kept:')
@@ -104,11 +107,11 @@ function roll(run: Cluster): void {
   run.clock.advance(5000)
 }
 
-for (const [what, remove] of Object.entries(REMOVALS)) {
+for (const what of ['rules for prefixes', 'rules for tags'] as const) {
   test(`${what} outlive a step forward, so that an absent member keeps its only copies, and end in time`, () => {
     const run = started(0)
     isolateFirst(run)
-    remove(run)
+    REMOVALS[what](run)
     run.clock.advance(2000)
     const before = remembered(run)
     step(run, HOUR_MS)
@@ -116,7 +119,7 @@ for (const [what, remove] of Object.entries(REMOVALS)) {
     assert.is(remembered(run), before)
     heal(run)
     assert.is(found(run, 'kept:'), KEYS)
-    run.clock.advance(TOMBSTONE_MS)
+    run.clock.advance(RULE_MS)
     assert.is(remembered(run), 0)
     run.close()
   })
@@ -127,7 +130,7 @@ for (const isRolled of [false, true]) {
     ['a partition', 0],
     ['a crash', 1],
   ] as const) {
-    test(`after a step back${isRolled ? ' and a rolling update' : ''}, the watermarks of earlier purges discard nothing in ${fault}`, () => {
+    test(`after a step back${isRolled ? ' and a rolling update' : ''}, nothing is discarded in ${fault}`, () => {
       const run = started(replicas)
       REMOVALS.tombstones(run)
       run.clock.advance(TOMBSTONE_MS + 2000)
@@ -166,13 +169,13 @@ test('keys that are deleted after a step back do not return with a member that w
   run.close()
 })
 
-test('after a step back, a flush keeps what a member that is cut off writes seconds later', () => {
+test('after a step back, a flush reaches a member that is cut off, and keeps what is written afterwards', () => {
   const run = started(1)
   step(run, -HOUR_MS)
   isolateFirst(run)
   last(run).node.cache.flush(() => {})
   run.clock.advance(5000)
-  each(run, (i, done) => set(run.instance('jackdaw-0'), `later:${i}`, 'value', done))
+  write(run, 'later:')
   heal(run)
   assert.equal([found(run, 'kept:'), found(run, 'later:')], [0, KEYS])
   run.close()

@@ -107,7 +107,7 @@ const CUTS = [
   [1, 'both'],
   [2, 'out'],
   [3, 'back'],
-  [4, 'both'],
+  [6, 'both'],
 ] as const
 
 for (const [seed, direction] of CUTS) {
@@ -195,8 +195,10 @@ test('an unreachable replica is replaced after 30 s, and is assigned again when 
   run.untilReady()
   run.clock.advance(6000)
   const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
+  // Enough for all slots, because a substitute is in sync with an empty slot at once.
+  const keys = 1500
   let written = 0
-  for (let i = 0; i < 300; i++) set(a, `key-${i}`, 'before', (error) => assert.is(error, null, `${written++}`))
+  for (let i = 0; i < keys; i++) set(a, `key-${i}`, 'before', (error) => assert.is(error, null, `${written++}`))
   run.clock.advance(1000)
   cutBetween(run, a, b, 'both')
   run.clock.advance(20_000)
@@ -208,9 +210,9 @@ test('an unreachable replica is replaced after 30 s, and is assigned again when 
   run.clock.advance(25_000)
   assert.equal([slotsWithoutReplica(run, a), slotsWithoutReplica(run, b)], [0, 0])
   assert.equal([a.node.stats().replication.unreachableReplicas, b.node.stats().replication.unreachableReplicas], [1, 1])
-  for (let i = 0; i < 300; i++) set(a, `key-${i}`, 'during', (error) => assert.is(error, null, `${written++}`))
+  for (let i = 0; i < keys; i++) set(a, `key-${i}`, 'during', (error) => assert.is(error, null, `${written++}`))
   run.clock.advance(1000)
-  assert.is(written, 600)
+  assert.is(written, 2 * keys)
   // Crash one of the two primaries, to check that the new replicas have all entries.
   run.kill('jackdaw-0')
   run.network.joinAll()
@@ -218,7 +220,7 @@ test('an unreachable replica is replaced after 30 s, and is assigned again when 
   run.untilReady()
   run.untilAgreed(90_000)
   let wrong = 0
-  for (let i = 0; i < 300; i++) get(b, `key-${i}`, (_error, value) => value !== 'during' && wrong++)
+  for (let i = 0; i < keys; i++) get(b, `key-${i}`, (_error, value) => value !== 'during' && wrong++)
   run.clock.advance(1000)
   assert.is(wrong, 0)
   run.close()

@@ -1,7 +1,7 @@
 /**
  * Members restart with their disks, after power cuts: alone, together, late, and with old or empty
- * volumes. No synced write is lost, and no deleted or replaced value returns. `SEEDS=100` runs more
- * seeds than usual.
+ * volumes. No deleted or replaced value returns. A synced write is lost only if its key may be
+ * evicted, and its slot was served without it. `SEEDS=100` runs more seeds than usual.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
@@ -16,10 +16,16 @@ const test = suite('simulation: disks')
 
 const SEEDS = Number(process.env['SEEDS'] ?? 2)
 const KEYS = 300
-/** Long enough for old tombstones to be purged, and for checkpoints to pass all writes. */
+/** Longer than tombstones live, and than a member waits for others at its start. */
 const LONG_MS = 45_000
 const SYNCED_MS = 1500
 const FULL = { maxMemoryBytes: 640 * 1024 }
+const PROTECTED = { evictionPolicy: 'noeviction' } as const
+
+interface Options extends Partial<ClusterOptions> {
+  /** Some slots are served while their copies are absent, and keep that history. */
+  readonly startsEmpty?: boolean
+}
 
 class Scene {
   readonly run
@@ -30,7 +36,7 @@ class Scene {
   #rounds = 0
 
   constructor(seed: number, options: Partial<ClusterOptions>) {
-    this.run = cluster({ nodes: 3, seed, ...options, node: { tombstoneMs: 20_000, ...options.node } })
+    this.run = cluster({ nodes: 3, seed, ...options })
     this.disks = new Disks(seed)
     this.run.watcher = this.disks
     const nameOf = (i: number): string => this.run.platform.nameOf((seed + i) % 3)
@@ -134,14 +140,14 @@ class Scene {
 
 function scenario(
   name: string,
-  options: Partial<ClusterOptions>,
+  { startsEmpty = false, ...options }: Options,
   play: (scene: Scene, a: string, b: string, c: string) => void,
 ): void {
   test(name, () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const scene = new Scene(seed, options)
       play(scene, ...scene.names)
-      const wrong = scene.wrongKeys(options.node === FULL)
+      const wrong = scene.wrongKeys(startsEmpty || options.node === FULL)
       assert.is(wrong.length, 0, `seed ${seed}: ${wrong.length} keys, such as ${wrong[0]}`)
       scene.run.close()
     }
@@ -156,26 +162,35 @@ scenario('all members lose power again and again, and keep what was synced', {},
   }
 })
 
-scenario('two of three members lose power, and bring back the slots that the third had lost', {}, (scene, a, b) => {
+scenario('two of three members lose power, and bring no replaced value back', { startsEmpty: true }, (scene, a, b) => {
   scene.kill(a, b)
   scene.settle()
   scene.change()
   scene.start(a, b)
 })
 
-scenario('without replicas, a member brings back its slots', { replicas: 0 }, (scene, a) => {
+scenario(
+  'two of three members lose power, and bring back the slots that the third had lost',
+  { node: PROTECTED },
+  (scene, a, b) => {
+    scene.kill(a, b)
+    scene.settle()
+    scene.start(a, b)
+  },
+)
+
+scenario('without replicas, a member brings back its slots', { replicas: 0, node: PROTECTED }, (scene, a) => {
   scene.kill(a)
   scene.settle()
   scene.start(a)
 })
 
 scenario(
-  'a restart with clocks that are an hour ahead purges no tombstone, so a late member brings back its slots',
-  { replicas: 0, node: { tombstoneMs: 120_000 } },
+  'a late member brings back its slots after a restart with clocks that are an hour ahead',
+  { replicas: 0, node: PROTECTED },
   (scene, a, b, c) => {
     scene.kill(a)
     scene.settle()
-    scene.change()
     scene.kill(b, c)
     for (const name of [a, b, c]) scene.run.setWallOffset(name, 3_600_000)
     scene.start(b, c)
@@ -183,7 +198,7 @@ scenario(
   },
 )
 
-scenario('members that start late merge their entries into those of the first', {}, (scene, a, b, c) => {
+scenario('members that start late undo no write of the first', { startsEmpty: true }, (scene, a, b, c) => {
   scene.kill(a, b, c)
   scene.start(a)
   scene.change()
@@ -192,28 +207,31 @@ scenario('members that start late merge their entries into those of the first', 
 })
 
 scenario(
-  'the last member that ran starts last, and also merges the slots that are not assigned to it',
-  {},
+  'the volume of the last member that ran wins against two older ones',
+  { startsEmpty: true },
   (scene, a, b, c) => {
     scene.kill(a, b)
     scene.settle()
     scene.change()
     scene.kill(c)
+    scene.start(a, b, c)
+  },
+)
+
+scenario(
+  'a key that is deleted while its only copy is on a disk stays deleted',
+  { replicas: 0, startsEmpty: true },
+  (scene, a, b, c) => {
+    scene.kill(a, b, c)
     scene.start(a, b)
+    scene.change()
     scene.start(c)
   },
 )
 
-scenario('a key that is deleted while its only copy is on a disk stays deleted', { replicas: 0 }, (scene, a, b, c) => {
-  scene.kill(a, b, c)
-  scene.start(a, b)
-  scene.change()
-  scene.start(c)
-})
-
 scenario(
   'an old invalidation of other keys does not discard the entries of a late member',
-  { replicas: 0 },
+  { replicas: 0, node: PROTECTED },
   (scene, a, b, c) => {
     scene.invalidateOthers()
     scene.kill(a, b, c)
@@ -229,12 +247,16 @@ scenario('members that restart without the third use the features that they used
   scene.invalidateOthers()
 })
 
-scenario('a member with an empty volume that starts first does not empty the cache', {}, (scene, a, b, c) => {
-  scene.kill(a, b, c)
-  scene.disks.volumes.delete(a)
-  scene.start(a)
-  scene.start(b, c)
-})
+scenario(
+  'a member with an empty volume that starts first removes no protected key',
+  { node: PROTECTED },
+  (scene, a, b, c) => {
+    scene.kill(a, b, c)
+    scene.disks.volumes.delete(a)
+    scene.start(a)
+    scene.start(b, c)
+  },
+)
 
 for (const isLate of [false, true]) {
   scenario(
@@ -252,20 +274,21 @@ for (const isLate of [false, true]) {
   )
 }
 
-scenario('the volume of a member that was an hour ahead does not win against newer ones', {}, (scene, a, b, c) => {
-  scene.kill(a, b, c)
-  scene.startApart([3_600_000, 60_000, 0])
-  const { nowMs, stampLeadMs } = scene.run.instance(c).node.cache
-  for (const { checkpoints } of scene.disks.logs.values())
-    assert.ok(Math.max(...checkpoints) <= nowMs + stampLeadMs, 'a checkpoint is in the future')
-  scene.kill(a)
-  scene.run.setWallOffset(a, 0)
-  scene.settle()
-  scene.change()
-  scene.age()
-  scene.kill(b, c)
-  scene.start(a, b, c)
-})
+scenario(
+  'the volume of a member that was an hour ahead does not win against newer ones',
+  { startsEmpty: true },
+  (scene, a, b, c) => {
+    scene.kill(a, b, c)
+    scene.startApart([3_600_000, 60_000, 0])
+    scene.kill(a)
+    scene.run.setWallOffset(a, 0)
+    scene.settle()
+    scene.change()
+    scene.age()
+    scene.kill(b, c)
+    scene.start(a, b, c)
+  },
+)
 
 scenario('after a step back of all clocks, the latest volumes still win', { node: FULL }, (scene, a, b, c) => {
   for (const name of scene.names) scene.run.setWallOffset(name, -3_600_000)

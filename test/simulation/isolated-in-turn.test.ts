@@ -19,7 +19,7 @@ const ROUNDS = 10
 const FAILOVER_WITHIN_MS = 5_500
 
 for (const [seed, pauseMs] of [
-  [1, 500],
+  [3, 500],
   [2, 4_000],
 ] as const) {
   test(`with ${pauseMs} ms between two cuts, all slots are served again within ${FAILOVER_WITHIN_MS} ms`, () => {

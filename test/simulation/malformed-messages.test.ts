@@ -1,7 +1,7 @@
 /**
  * Fuzzing of the messages between members. First, bytes of a running cluster are corrupted in
  * flight, on every channel and in both directions. Second, an intruder with a valid hello sends
- * calls of every kind, frames and snapshots, built from real messages and random bytes.
+ * calls of every kind and frames, built from real messages and random bytes.
  *
  * An unreadable message closes its link or fails its call. No handler or later turn throws, and no
  * message causes a disproportionate allocation.
@@ -17,8 +17,6 @@ import { CallKind } from '../../src/model/call-kind.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
-import { encodePurgeWatermarks } from '../../src/replication/core/watermark-table.ts'
-import { EVICTED_FILTER_BYTES } from '../../src/replication/options.ts'
 import type { Channel, MessageStream } from '../../src/transport/transport.ts'
 import { CHANNELS } from '../../src/transport/transport.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
@@ -182,17 +180,21 @@ for (let seed = 1; seed <= 3; seed++) {
 function rareMessages(instance: Instance): [number, Buffer][] {
   const slots = SlotSet.of(Array.from({ length: 20 }, (_, i) => i))
   const { ms } = instance.node.internals.replication.term(1) ?? ZERO_STAMP
-  const term = { ms: ms + 1000, counter: 7, name: 'stranger', generation: 1, hasQuorum: true }
-  const stamp = { ms, counter: 3 }
-  const fetchRequest = new ByteWriter().u48(0).u16(0)
-  slots.encode(fetchRequest)
-  encodePurgeWatermarks(fetchRequest, new Map([[1, stamp]]))
+  const stamp = { ms: ms + 1000, counter: 7 }
+  const history = { ...stamp, founder: 'stranger', source: null, fork: stamp, baseMs: stamp.ms }
+  const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, isProvisional: false, history }
+  const conflictingKeys = new ByteWriter()
+  for (const slot of slots)
+    conflictingKeys
+      .u16(slot)
+      .u48(0)
+      .u16(1)
+      .block(Buffer.from(`key-${slot}`))
   return [
     [CallKind.TransferOffer, messages.encodeSlotSet(slots)],
     [CallKind.TransferStatus, Buffer.from([0, 0, 0, 1])],
-    [CallKind.FetchSlots, fetchRequest.toBuffer()],
+    [CallKind.ConflictingKeys, conflictingKeys.toBuffer()],
     [CallKind.MayDeleteCopy, messages.encodeSlotSet(slots)],
-    [CallKind.EvictedKeys, new ByteWriter().u16(1).u48(ms).raw(Buffer.alloc(EVICTED_FILTER_BYTES, 1)).toBuffer()],
     [CallKind.Terms, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
   ]
 }
@@ -322,10 +324,11 @@ for (let seed = 1; seed <= 3; seed++) {
         if (what < 0.05)
           intruder.sendFirst(
             instance,
-            CHANNELS[randomBelow(random, 3)] as Channel,
+            CHANNELS[randomBelow(random, CHANNELS.length)] as Channel,
             mutated([intruder.hello(instance)], random),
           )
-        else if (what < 0.4) intruder.send(instance, CHANNELS[randomBelow(random, 3)] as Channel, mutated(all, random))
+        else if (what < 0.4)
+          intruder.send(instance, CHANNELS[randomBelow(random, CHANNELS.length)] as Channel, mutated(all, random))
         else {
           const kind = step % KINDS
           intruder.call(instance, kind, mutated(bodies.get(kind) ?? all, random), randomBelow(random, 2))

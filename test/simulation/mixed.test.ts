@@ -64,8 +64,8 @@ const NEXT: readonly Rewrite[] = [
   },
   {
     file: 'replication/stream/frames.ts',
-    find: '    this.#writer.u8(fresh ? 1 : 0)\n    slots.encode(this.#writer)\n',
-    replace: '    this.#writer.u8(fresh ? 1 : 0)\n    slots.encode(this.#writer)\n    this.#writer.u32(7)\n',
+    find: 'if (fresh !== undefined) this.#writer.u8(fresh ? 1 : 0)\n',
+    replace: 'if (fresh !== undefined) this.#writer.u8(fresh ? 1 : 0)\n    this.#writer.u32(7)\n',
   },
   {
     file: 'replication/stream/frames.ts',

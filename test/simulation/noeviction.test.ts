@@ -1,17 +1,14 @@
 /**
  * Full members that may not evict. A primary refuses the writes that a replica has no room for. A
  * replica that cannot store one does not acknowledge it, and gives up the copy. It receives
- * snapshots with a back-off, and catches up when it has memory again. If a full primary cannot
- * store an entry of a merge, the sender keeps it.
+ * snapshots with a back-off, and catches up when it has memory again.
  */
 import '../support/few-slots.ts'
-import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
 import { ask, askTransaction, deleteOf, setOf } from '../support/operations.ts'
@@ -212,142 +209,6 @@ test('a full replica acknowledges only what it stored, is out of sync, gets snap
   run.untilAgreed(400_000)
   for (const key of kept) assert.ok(has(small, key), key)
   run.close()
-})
-
-/** Both sides of a partition accept writes. The larger side is full when the partition heals. */
-function healedIntoFull(
-  seed: number,
-  evictionPolicy: 'noeviction' | 'volatile-lru',
-): { run: Cluster; acknowledged: ReadonlyMap<string, string> } {
-  const run = cluster({ nodes: 5, seed, replicas: 1, node: { evictionPolicy, maxMemoryBytes: 2 * MIB } })
-  run.startAll()
-  run.untilReady()
-  run.clock.advance(8000)
-  const instances = [...run.instances.values()]
-  const [smaller, larger] = [instances.slice(0, 2), instances.slice(2)]
-  for (const a of smaller) {
-    for (const b of larger) {
-      run.network.cut(a.host, b.host)
-      run.network.cut(b.host, a.host)
-    }
-  }
-  run.clock.advance(15_000)
-  const acknowledged = new Map<string, string>()
-  for (let i = 0; i < 60; i++) {
-    smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: AckMode.Replica }), (error, _) => {
-      if (error === null) acknowledged.set(`small-${i}`, `v${i}`)
-    })
-    run.clock.advance(20)
-  }
-  run.clock.advance(2000)
-  let refused = 0
-  for (let i = 0; i < 3000; i++) {
-    set(larger[i % 3] as Instance, `large-${i}`, 'x'.repeat(1500), (error) => {
-      if (error !== null) refused++
-    })
-    if (i % 50 === 0) run.clock.advance(5)
-  }
-  run.clock.advance(2000)
-  assert.is(acknowledged.size, 60)
-  assert.ok(refused > 100, `${refused} writes were refused`)
-  run.network.joinAll()
-  return { run, acknowledged }
-}
-
-for (const policy of ['noeviction', 'volatile-lru'] as const) {
-  test(`writes that a replica acknowledged on the minority side survive a merge into full primaries (${policy})`, () => {
-    const { run, acknowledged } = healedIntoFull(1, policy)
-    run.clock.advance(90_000)
-    assert.ok(
-      [...run.instances.values()].some(({ node }) => node.stats().replication.refusedTotal > 0),
-      'a member was out of memory',
-    )
-    let open = acknowledged.size
-    const wrong: string[] = []
-    for (const [key, value] of acknowledged) {
-      get(run.instance('jackdaw-2'), key, (error, found) => {
-        open--
-        if (error !== null || found !== value) wrong.push(`${key}: ${error?.code ?? found}`)
-      })
-    }
-    run.runUntil(() => open === 0, 10_000, 'the keys to be read')
-    assert.equal(wrong, [])
-    run.close()
-  })
-}
-
-/** The slot table of a member, which is private. */
-function tableOf({ node }: Instance): SlotTable {
-  const isInSync = mock.method(SlotTable.prototype, 'isInSync')
-  node.internals.replication.isInSync(0)
-  isInSync.mock.restore()
-  return isInSync.mock.calls[0]?.this as SlotTable
-}
-
-/** A replica has the key `only`, for which its primary has had no memory for two minutes. */
-function refusedMerge() {
-  const run = cluster({ nodes: 2, seed: 3, replicas: 1, node: { evictionPolicy: 'noeviction' } })
-  const full = run.start('jackdaw-0', { maxMemoryBytes: 8 * MIB })
-  const spacious = run.start('jackdaw-1')
-  run.untilReady()
-  run.clock.advance(8000)
-  const keys: string[] = []
-  let refused = 0
-  for (let i = 0; refused < 5; i++) {
-    const key = `key-${i}`
-    if (!isPrimary(full, key)) continue
-    keys.push(key)
-    set(full, key, VALUE, (error) => {
-      if (error !== null) refused++
-    })
-    run.clock.advance(20)
-  }
-  // Scripts can fill the headroom, which a merge may use too.
-  const first = keys[0] as string
-  for (let i = 0; full.node.internals.store.mayGrow(VALUE.length, full.clock.wallMs()); i++) {
-    keys.push(`{${first}}-${i}`)
-    assert.equal(runScript(full, shrinkThenGrow(`{${first}}-${i}`, first)), [null, null])
-  }
-  const only = `only{${first}}`
-  const slot = slotOf(Buffer.from(only))
-  const entry = new Entry()
-    .setKey(Buffer.from(only))
-    .setValue(Buffer.from(VALUE))
-    .setVersion(spacious.clock.wallMs() + 15_000, 0, 'jackdaw-1')
-  assert.is(spacious.node.internals.store.apply(entry, spacious.clock.wallMs(), slot), 'applied')
-  // As if the entry came from a former primary.
-  const table = tableOf(spacious)
-  table.markMerged(slot, 'none')
-  table.markOutOfSync(slot)
-  run.clock.advance(120_000)
-  assert.ok(has(spacious, only), 'the primary never had it')
-  assert.not(has(full, only))
-  const makeRoom = (): void => {
-    for (const key of keys.slice(1)) full.node.cache.execute(deleteOf(key), () => {})
-    run.clock.advance(150_000)
-  }
-  return { run, full, spacious, only, makeRoom }
-}
-
-test('a replica keeps a newer entry while its primary is full, serves no reads of it, and merges it later', () => {
-  const { run, full, spacious, only, makeRoom } = refusedMerge()
-  assert.is(spacious.node.internals.replication.staleMs(slotOf(Buffer.from(only))), Number.POSITIVE_INFINITY)
-  makeRoom()
-  assert.ok(has(full, only))
-  run.close()
-})
-
-test('a key that is deleted between two attempts to merge it stays deleted', () => {
-  for (const afterMs of [0, 15_000]) {
-    const { run, full, only, makeRoom } = refusedMerge()
-    run.clock.advance(afterMs)
-    full.node.cache.execute(deleteOf(only), () => {})
-    makeRoom()
-    let found: unknown = 'no response'
-    get(full, only, (_error, value) => (found = value))
-    assert.is(found, undefined, `after ${afterMs} ms`)
-    run.close()
-  }
 })
 
 test('full members become ready after all have restarted, although some replicas do not fit', () => {

@@ -6,6 +6,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/model/errors.ts'
+import { CALM_MS, SHARED_AFTER_MS } from '../../src/replication/options.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: the smaller side of a partition')
@@ -63,7 +64,8 @@ for (const seed of [1, 2]) {
     run.untilReady()
     const all = [...run.instances.values()]
     assert.equal(writeAll(run, all.slice(0, 1), 'before'), new Map([['', KEYS]]))
-    run.clock.advance(2000)
+    // The keys of later writes may be evicted after the partition.
+    run.clock.advance(CALM_MS + SHARED_AFTER_MS)
     const minority = [run.instance(`jackdaw-${seed % 5}`), run.instance(`jackdaw-${(seed + 2) % 5}`)]
     const majority = all.filter((instance) => !minority.includes(instance))
     partitionOff(run, minority)
@@ -133,12 +135,13 @@ test('by default the smaller side serves', () => {
   run.close()
 })
 
-test('a member that stops after a partition first merges its writes into the owners, even if a link is still broken', () => {
+test('a member that stops after a partition first sends the keys of its writes to the owners, even if a link is still broken', () => {
   const run = cluster({ nodes: 3, seed: 14 })
   run.startAll()
   run.untilReady()
   const alone = run.instance('jackdaw-2')
   const late = run.instance('jackdaw-0')
+  assert.equal(writeAll(run, [late], 'old'), new Map([['', KEYS]]))
   partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))
@@ -150,11 +153,8 @@ test('a member that stops after a partition first merges its writes into the own
   run.stop('jackdaw-2', () => {
     stopped = true
   })
-  run.clock.advance(10_000)
-  assert.not(stopped)
-  run.network.joinAll()
-  run.runUntil(() => stopped, 10_000, 'the stop to end', 100)
-  assert.equal(readAll(run, [late]), new Map([['x', KEYS]]))
+  run.runUntil(() => stopped, 20_000, 'the stop to end', 100)
+  assert.equal(readAll(run, [late]), new Map([['miss', KEYS]]))
   run.close()
 })
 

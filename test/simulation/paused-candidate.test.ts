@@ -8,7 +8,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import { Role, SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
@@ -16,72 +15,29 @@ const test = suite('simulation: paused candidate')
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `k${i}`)
 
-/** Runs until a member is a candidate, and pauses it. Returns the member and its slots. */
-function pauseCandidate(run: Cluster): { instance: Instance; slots: number[] } {
-  const failingOver = new Map<SlotTable, number[]>()
-  const tables = [...run.instances.values()].map((instance) => ({ instance, table: tableOf(instance) }))
-  const { beginFailover } = SlotTable.prototype
-  SlotTable.prototype.beginFailover = function (slot) {
-    beginFailover.call(this, slot)
-    const slots = failingOver.get(this)
-    if (slots === undefined) failingOver.set(this, [slot])
-    else slots.push(slot)
+/** Runs until a member has asked the others about slots without an owner, and pauses it. */
+function pauseCandidate(run: Cluster): Instance {
+  let paused: Instance | undefined
+  run.clock.observer = () => {
+    paused ??= [...run.instances.values()].find(({ node }) => node.internals.replication.stats().unownedSlots > 0)
+    if (paused?.clock.paused === false) paused.clock.pause()
   }
-  try {
-    let paused: { instance: Instance; slots: number[] } | null = null
-    run.clock.observer = () => {
-      if (paused !== null) return
-      for (const { instance, table } of tables) {
-        // The slots that did not fail over in the same turn, because they need a fetch.
-        const slots = (failingOver.get(table) ?? []).filter((slot) => table.role(slot) === Role.Candidate)
-        if (slots.length === 0) continue
-        instance.clock.pause()
-        paused = { instance, slots }
-        return
-      }
-    }
-    run.runUntil(() => paused !== null, 20_000, 'a failover that needs a fetch')
-    return paused as unknown as { instance: Instance; slots: number[] }
-  } finally {
-    SlotTable.prototype.beginFailover = beginFailover
-    run.clock.observer = null
-  }
-}
-
-function tableOf({ node }: Instance): SlotTable {
-  const { term } = SlotTable.prototype
-  let found: SlotTable | null = null
-  SlotTable.prototype.term = function (slot) {
-    found = this
-    return term.call(this, slot)
-  }
-  node.internals.replication.term(0)
-  SlotTable.prototype.term = term
-  return found as unknown as SlotTable
+  run.runUntil(() => paused !== undefined, 20_000, 'a failover')
+  run.clock.observer = null
+  return paused as Instance
 }
 
 test('a candidate that was suspended does not take slots that have failed over to others meanwhile', () => {
-  const run = cluster({ nodes: 5, seed: 5, replicas: 1, network: { maxDelayMs: 5 } })
+  const run = cluster({ nodes: 5, seed: 5, replicas: 2, network: { maxDelayMs: 5 } })
   run.startAll()
   run.untilReady()
   for (const [i, key] of KEYS.entries())
     set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
   run.clock.advance(2000)
-  let gone = false
-  run.stop('jackdaw-1', () => {
-    gone = true
-  })
-  run.runUntil(() => gone, 60_000, 'the end of jackdaw-1')
-  // These writes go to hinted-handoff replicas, so a candidate has to fetch them.
-  for (const [i, key] of KEYS.entries())
-    set([...run.instances.values()][i % 4] as Instance, key, '1', (error) => assert.is(error, null))
-  run.clock.advance(1000)
-  run.start('jackdaw-1')
-  const { membership } = run.instance('jackdaw-1').node.internals
-  run.runUntil(() => membership.joined, 5000, 'jackdaw-1 to join', 1)
-  run.clock.advance(150)
+  const { replication } = run.instance('jackdaw-2').node.internals
+  const slots = KEYS.map((key) => slotOf(Buffer.from(key))).filter((slot) => replication.isPrimary(slot))
   run.kill('jackdaw-2')
-  const { instance: paused, slots } = pauseCandidate(run)
+  const paused = pauseCandidate(run)
   run.clock.advance(15_000)
 
   const others = [...run.instances.values()].filter((instance) => instance !== paused)

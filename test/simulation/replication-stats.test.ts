@@ -2,7 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SLOT_COUNT } from '../../src/model/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { cluster, get, set } from '../support/cluster.ts'
 
 const test = suite('simulation: replication statistics')
@@ -53,8 +53,8 @@ test('snapshot counters do not decrease when the receiver crashes', () => {
   run.close()
 })
 
-test('lost slots count as found when their unreachable primary returns, and stay lost if it crashed', () => {
-  const run = cluster({ nodes: 5, seed: 6, replicas: 1 })
+test('lost slots with protected keys count as found when their unreachable primary returns, and stay lost if it crashed', () => {
+  const run = cluster({ nodes: 5, seed: 6, replicas: 1, node: { evictionPolicy: 'noeviction' } })
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
@@ -99,12 +99,14 @@ test('slots that fail over to an incomplete copy count as lost, and others do no
   run.runUntil(() => gone, 60_000, 'the end of jackdaw-1')
   run.kill('jackdaw-2')
   run.clock.advance(15_000)
-  let missing = 0
-  for (const key of keys) get(run.instance('jackdaw-0'), key, (_error, value) => value === undefined && missing++)
+  const emptied = new Set<number>()
+  for (const key of keys)
+    get(run.instance('jackdaw-0'), key, (_error, value) => value ?? emptied.add(slotOf(Buffer.from(key))))
   run.clock.advance(1000)
+  const missing = emptied.size
   const lost = run.instance('jackdaw-0').node.stats().replication.slotsLostTotal
   assert.ok(missing > 0, 'some keys had their only copy in sync at jackdaw-2')
-  assert.ok(lost >= missing && lost < 0.48 * SLOT_COUNT, `${lost} slots lost, with ${missing} keys`)
+  assert.ok(lost >= missing && lost < 0.48 * SLOT_COUNT, `${lost} slots lost, ${missing} of them with keys`)
   run.close()
 })
 

@@ -1,6 +1,6 @@
 /**
- * The link between a primary and its replica is cut, and later the primary crashes. Another member
- * gets the writes that the replica has missed, so the crash undoes at most 3 s.
+ * The link between a primary and its replica is cut, and later the primary crashes. The replica has
+ * missed writes, so its copy does not take over: after 3 s, a crash brings no old value back.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
@@ -25,11 +25,13 @@ class Scene {
   readonly replica: Instance
   readonly others: Instance[]
 
-  constructor(nodes: number) {
+  /** `stepMs`: a step of all wall clocks before the link breaks. */
+  constructor(nodes: number, stepMs: number = 0) {
     this.run = cluster({ nodes, seed: 1 })
     this.run.startAll()
     this.run.untilReady()
-    this.run.clock.advance(7000)
+    for (const name of this.run.instances.keys()) this.run.setWallOffset(name, stepMs)
+    this.run.clock.advance(stepMs === 0 ? 7000 : 45_000)
     const instances = [...this.run.instances.values()]
     const slot = slotOf(Buffer.from('{slot}'))
     const copies = instances.filter(({ node }) => node.internals.replication.isInSync(slot))
@@ -58,6 +60,15 @@ class Scene {
     return this.others.filter(({ node }) => node.internals.store.slotEntries(slotOf(Buffer.from('{slot}'))) > 0)
   }
 
+  /** Kills the primary. No complete copy is current, so the earlier keys must be missing. */
+  assertCrashRestoresNothing(): void {
+    this.run.kill(this.primary.name)
+    for (const key of ['replaced', 'deleted', 'kept', 'set'])
+      assert.is(this.execute(getOf(`{slot}${key}`), this.replica).entry, null, key)
+    assert.ok([...this.run.instances.values()].some(({ node }) => node.stats().replication.slotsLostTotal > 0))
+    this.run.close()
+  }
+
   /** Kills the primary. The first reads after the failover must find all writes. */
   assertCrashUndoesNothing(): void {
     this.run.kill(this.primary.name)
@@ -76,38 +87,51 @@ function addOf(members: readonly string[]): Operation {
   return operationOf(Op.WriteCollection, '{slot}set', command.view())
 }
 
-// The replica still takes its copy for in sync, no longer does, and has been replaced.
-for (const ms of [UNDONE_MS, 15_000, 35_000]) {
-  test(`a crash ${ms / 1000} s after the link to the replica broke undoes no write of that moment`, () => {
+// The replica still takes its copy for in sync, and no longer does.
+for (const ms of [UNDONE_MS, 15_000]) {
+  test(`a crash ${ms / 1000} s after the link to the replica broke brings no old value back`, () => {
     const scene = new Scene(3)
     scene.run.clock.advance(ms)
-    scene.assertCrashUndoesNothing()
+    scene.assertCrashRestoresNothing()
   })
 }
 
-test('a substitute gets only the missed writes, confirms new ones, and deletes them when the link has healed', () => {
+test('after a step back of all clocks, the silent replica still counts as behind', () => {
+  const scene = new Scene(3, -3_600_000)
+  scene.run.clock.advance(UNDONE_MS)
+  scene.assertCrashRestoresNothing()
+})
+
+test('a crash undoes no write after the silent replica has been replaced', () => {
+  const scene = new Scene(3)
+  scene.run.clock.advance(35_000)
+  scene.assertCrashUndoesNothing()
+})
+
+test('a substitute gets only new writes, confirms them, and deletes them when the link has healed', () => {
   const scene = new Scene(3)
   const { run, primary } = scene
   const before = primary.node.stats().replication.snapshotEntriesTotal
   run.clock.advance(UNDONE_MS)
   scene.execute(setOf('{slot}confirmed', 'new', { ack: AckMode.Replica }))
-  assert.is(scene.substitutes()[0]?.node.internals.store.stats().entries, 3, 'besides the tombstone')
+  assert.is(scene.substitutes()[0]?.node.internals.store.stats().entries, 1)
   assert.is(primary.node.stats().replication.snapshotEntriesTotal, before)
   run.network.joinAll()
   run.runUntil(() => scene.substitutes().length === 0, 30_000, 'the temporary copy to be deleted', 100)
   scene.assertCrashUndoesNothing()
 })
 
-test('a member that is leaving gets the missed writes if there is no other', () => {
+test('a member that is leaving shows that the silent replica is behind, if there is no other', () => {
   const scene = new Scene(3)
   for (const { node } of scene.others) node.leave(false)
   scene.run.clock.advance(UNDONE_MS)
-  scene.assertCrashUndoesNothing()
+  scene.assertCrashRestoresNothing()
 })
 
-test('if the substitute stops, the next member gets the missed writes', () => {
+test('if the substitute stops, the next member shows that the silent replica is behind', () => {
   const scene = new Scene(5)
   scene.run.clock.advance(UNDONE_MS)
+  scene.execute(setOf('{slot}confirmed', 'new', { ack: AckMode.Replica }))
   const [substitute] = scene.substitutes() as [Instance]
   let isStopped = false
   scene.run.stop(substitute.name, () => {
@@ -116,7 +140,7 @@ test('if the substitute stops, the next member gets the missed writes', () => {
   scene.run.runUntil(() => isStopped, 10_000, 'the substitute to stop')
   scene.run.start(substitute.name)
   scene.run.clock.advance(UNDONE_MS)
-  scene.assertCrashUndoesNothing()
+  scene.assertCrashRestoresNothing()
 })
 
 test('a write that only a temporary replica has confirmed survives, also if that replica was released', () => {

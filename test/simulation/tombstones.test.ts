@@ -1,22 +1,19 @@
 /**
  * Deleted keys stay deleted when a member returns after its tombstones were purged, whether it was
- * a replica or a primary of the minority side. A control test shows that the keys return without
- * purge watermarks.
+ * a replica or a primary of the minority side.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode } from '../../src/cache/operation.ts'
-import { PurgeWatermarks } from '../../src/replication/tombstones/purge-watermark.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: tombstones')
 
 const KEYS = 120
-const AWAY_MS = 20 * 60 * 1000
-/** Just long enough for the tombstones to be purged, which is all that the control test needs. */
-const SHORTLY_MS = 16 * 60 * 1000
+/** Longer than tombstones live. */
+const AWAY_MS = 30_000
 
 function all(run: Cluster, what: string, send: (i: number, done: (error: Error | null) => void) => void): void {
   let open = KEYS
@@ -72,8 +69,6 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
     run.network.cut(alone.host, other.host)
     run.network.cut(other.host, alone.host)
   }
-  // Otherwise the tombstones stay.
-  run.platform.failed(alone.name)
   run.clock.advance(20_000)
   for (const [what, send] of sends)
     all(run, what, (i, done) => {
@@ -83,7 +78,6 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
   run.clock.advance(awayMs)
   for (const { node } of others) assert.is(node.stats().store[gone], 0, `no more ${gone}`)
   run.network.joinAll()
-  run.platform.failed(alone.name, false)
   run.clock.advance(20_000)
   const present = found(run)
   const wrong = [...present].filter((i) => i % 2 === 1)
@@ -124,22 +118,9 @@ test('a member that was cut off for longer than tombstones live restores no dele
   run.close()
 })
 
-test('without purge watermarks, the same member restores deleted keys', () => {
-  const original = PurgeWatermarks.prototype.discardBelowWatermark
-  try {
-    PurgeWatermarks.prototype.discardBelowWatermark = () => 0
-    const { run, wrong } = awayWhileKeysAreDeleted(1, SHORTLY_MS)
-    assert.ok(wrong.length > 0)
-    run.close()
-  } finally {
-    PurgeWatermarks.prototype.discardBelowWatermark = original
-  }
-})
-
 for (const [seed, awayMs, deletedFirst] of [
   [1, 5000, false],
-  [3, 60_000, true],
-  [4, AWAY_MS, false],
+  [3, AWAY_MS, true],
 ] as const) {
   test(`the old value of a key that was ${deletedFirst ? 'deleted and ' : ''}overwritten with a TTL does not return with a member that was away for ${awayMs / 1000} s`, () => {
     const { run, wrong, kept } = awayWhileKeysExpire(seed, awayMs, deletedFirst)
@@ -186,7 +167,7 @@ for (const [seed, order] of [
   })
 }
 
-test('if all members are present, keys that are overwritten with a TTL leave no tombstones', () => {
+test('keys that are overwritten with a TTL leave no tombstones', () => {
   const run = cluster({ nodes: 3, seed: 5, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -204,32 +185,6 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
     run.runUntil(() => instances.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
     assert.is(tombstones(), 0)
   }
-  run.close()
-})
-
-test('a key that is written while a member is absent leaves one tombstone at each copy when it expires', () => {
-  const run = cluster({ nodes: 3, seed: 6, replicas: 1 })
-  run.startAll()
-  run.untilReady()
-  const [alone, ...others] = [...run.instances.values()] as [Instance, Instance, Instance]
-  for (const other of others) {
-    run.network.cut(alone.host, other.host)
-    run.network.cut(other.host, alone.host)
-  }
-  run.clock.advance(20_000)
-  const brief = (i: number, expiryMs: number, done: (error: Error | null) => void): void =>
-    (others[i % 2] as Instance).node.cache.execute(
-      setOf(`key-${i}`, 'brief', { expiry: ExpiryMode.In, expiryMs }),
-      (error, _) => done(error),
-    )
-  for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
-  run.clock.advance(5000)
-  const tombstones = others.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
-  assert.is(
-    others.reduce((sum, { node }) => sum + node.stats().store.expiring, 0),
-    0,
-  )
-  assert.is(tombstones, 2 * KEYS, 'one at the primary and one at the replica for each key')
   run.close()
 })
 

@@ -156,6 +156,9 @@ function ownCopies(instance: Instance): { complete: number[]; partial: number[] 
 
 test('copies of a restarted member are reported as partial during the sync, and as complete soon afterwards', () => {
   const run = running(3, 6)
+  // The copy of an empty slot is complete at once.
+  for (let i = 0; i < 1000; i++) set(run.instance('jackdaw-0'), `key-${i}`, 'value', () => {})
+  run.clock.advance(1000)
   run.kill('jackdaw-2')
   const watcher = run.instance('jackdaw-0')
   run.runUntil(

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EVICTION_POLICIES } from '../../src/lib/eviction-policies.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry, NEVER } from '../../src/model/entry.ts'
+import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { storedKey } from '../../src/model/stored-key.ts'
 import { Indexes } from '../../src/store/indexes/indexes.ts'
@@ -163,14 +163,13 @@ test('a smaller value releases the memory of a large one, also in a store above 
   }
 })
 
-test('entries that get an expiry and a creation stamp leave a full store room for deletions', () => {
+test('entries that get an expiry leave a full store room for deletions', () => {
   const filled = new Filled(2 * MIB, 'noeviction')
   let count = 0
   while (filled.set(`k${count}`, 1) === 'applied') count++
   const outcomes = Array.from({ length: count }, (_, i) =>
     filled.set(`k${i}`, 1, (entry) => {
-      entry.expiresAtMs = i % 2 === 0 ? LATER_MS : NEVER
-      entry.createdMs = entry.ms - 1
+      entry.expiresAtMs = LATER_MS
     }),
   )
   assert.is(outcomes[0], 'applied')

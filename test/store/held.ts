@@ -1,9 +1,9 @@
 /**
  * Entries of store tests as plain objects with strings, with their conversion from and to `Entry`.
  */
-import { AT_VERSION, type Entry, type ValueKind } from '../../src/model/entry.ts'
+import type { Entry, ValueKind } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import type { Stamp, Version } from '../../src/model/version.ts'
+import type { Version } from '../../src/model/version.ts'
 
 /** Keys and values are strings with one character for each byte. */
 export interface Held extends Version {
@@ -12,9 +12,6 @@ export interface Held extends Version {
   readonly kind: ValueKind
   readonly tombstone: boolean
   readonly expiresAtMs: number
-  /** Missing if the version is the creation stamp. */
-  readonly created?: Stamp
-  readonly base?: Stamp
 }
 
 export function latin1(text: string): Buffer {
@@ -36,10 +33,6 @@ export function fill(entry: Entry, held: Held): Entry {
   entry.kind = held.kind
   entry.tombstone = held.tombstone
   entry.expiresAtMs = held.expiresAtMs
-  entry.createdMs = held.created?.ms ?? AT_VERSION
-  entry.createdCounter = held.created?.counter ?? 0
-  entry.baseMs = held.base?.ms ?? AT_VERSION
-  entry.baseCounter = held.base?.counter ?? 0
   return entry
 }
 
@@ -54,8 +47,6 @@ export function read(entry: Entry): Held {
     ms: entry.ms,
     counter: entry.counter,
     writer: entry.writer,
-    ...(entry.createdMs === AT_VERSION ? {} : { created: { ms: entry.createdMs, counter: entry.createdCounter } }),
-    ...(entry.baseMs === AT_VERSION ? {} : { base: { ms: entry.baseMs, counter: entry.baseCounter } }),
   }
 }
 

@@ -4,11 +4,13 @@
  * fast-check runs random operations on the store and on a simple model (`trial.ts`). A failing
  * sequence is reduced and printed with its seed. Further tests need many entries or an exact time.
  */
+
 import fc from 'fast-check'
 import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry, NEVER, ValueKind } from '../../src/model/entry.ts'
+import { RULE_MS } from '../../src/model/invalidation-rule.ts'
 import type { Stamp, Version } from '../../src/model/version.ts'
 import type { DropReason, EvictionPolicy, Store } from '../../src/store/store.ts'
 import { fill, type Held, latin1, read, slotOfKey } from './held.ts'
@@ -317,15 +319,16 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
       )
       assert.ok(other.peek(into.key, into.keyStart, into.keyEnd, new Entry()))
     }
-    assert.is(store.forgetRules(START_MS + TOMBSTONE_MS), null, 'a rule stays as long as it hides entries')
+    store.forgetRules(START_MS + RULE_MS)
     let steps = 0
     while (store.sweep(START_MS, 1, () => false)) steps++
     assert.ok(steps > 2, `${steps} steps`)
     assert.equal({ ...store.stats(), bytes: 0 }, { ...other.stats(), bytes: 0 })
     assert.is(drops, 0)
-    assert.is(put(store, { key: 'user:0' }), 'stale', 'the rule stays')
-    assert.is(store.forgetRules(START_MS + TOMBSTONE_MS - 1), null)
-    assert.equal(store.forgetRules(START_MS + TOMBSTONE_MS), { ms: START_MS, counter: 0 })
+    assert.is(put(store, { key: 'user:0' }), 'stale', 'a rule stays as long as it hides entries')
+    store.forgetRules(START_MS + RULE_MS - 1)
+    assert.is(put(store, { key: 'user:0' }), 'stale')
+    store.forgetRules(START_MS + RULE_MS)
     assert.is(put(store, { key: 'user:0' }), 'applied')
   })
 
@@ -552,13 +555,6 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
   })
   const value = fc.record({ byte: fc.constantFrom('x', '\x00', '\xff'), length: fc.constantFrom(...valueLengths) })
   const lifeMs = fc.option(fc.integer({ min: -2, max: 40 }), { nil: null })
-  // A creation before the version, or a guess.
-  const created = fc.option(
-    fc.record({ agoMs: fc.nat(3), counter: fc.nat(1), sign: fc.constantFrom(1, -1), hasBase: fc.boolean() }),
-    {
-      freq: 2,
-    },
-  )
   const few = fc.integer({ min: 1, max: 6 })
   const affix = fc.constantFrom(...AFFIXES)
   const after = fc.option(fc.constantFrom(...KEYS, 'ab\x00', 'zz'), { nil: null })
@@ -567,7 +563,7 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
     step(
       20,
       'apply',
-      fc.record({ key, stamp, created, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }),
+      fc.record({ key, stamp, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }),
       (trial, of) => {
         const version = versionAt(trial, of.stamp)
         trial.apply({
@@ -577,10 +573,6 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
           tombstone: of.tombstone,
           expiresAtMs: of.tombstone || of.lifeMs === null ? NEVER : trial.now + of.lifeMs,
           ...version,
-          ...(of.created && {
-            created: { ms: of.created.sign * (version.ms - 1 - of.created.agoMs), counter: of.created.counter },
-          }),
-          ...(of.created?.hasBase && { base: { ms: version.ms - 1, counter: version.ms % 3 } }),
         })
       },
     ),

@@ -67,12 +67,15 @@ test('rules are forgotten after their time, and the oldest of too many earlier',
     rules.raise(rule(`p${i}`, 1 + i))
   }
   assert.ok(rules.isFull)
-  assert.is(rules.forget(0, 0), null, 'older entries may still arrive')
-  assert.equal(rules.forget(0, 500), { ms: 500, counter: 0 })
-  assert.equal(rules.forget(0, 9000), { ms: 2000, counter: 0 }, 'a thousand are kept')
-  assert.is(rules.forget(2000, 9000), null)
-  assert.equal(rules.forget(3000, 9000), { ms: 3000, counter: 0 })
-  assert.is(rules.prefixes.size, 0)
+  const left = (oldMs: number, spreadMs: number): number => {
+    rules.forget(oldMs, spreadMs)
+    return rules.prefixes.size
+  }
+  assert.is(left(0, 0), 3000, 'older entries may still arrive')
+  assert.is(left(0, 500), 2500)
+  assert.is(left(0, 9000), 1000, 'a thousand are kept')
+  assert.is(left(2000, 9000), 1000)
+  assert.is(left(3000, 9000), 0)
   assert.is(compareStamps(rules.highest, { ms: 3000, counter: 0 }), 0, 'new versions stay above all rules')
 })
 

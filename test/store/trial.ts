@@ -176,9 +176,7 @@ export class Trial {
   }
 
   #isInvalidated(held: Held): boolean {
-    const { ms, counter } = held.created ?? held
-    const created = { ms: Math.abs(ms), counter }
-    return this.#rules.some((rule) => held.key.startsWith(rule.prefix) && compareStamps(created, rule) <= 0)
+    return this.#rules.some((rule) => held.key.startsWith(rule.prefix) && compareStamps(held, rule) <= 0)
   }
 
   randomKey(mayPick: (slot: number) => boolean): void {
@@ -379,7 +377,7 @@ export class Trial {
     else if (empty === 'dropSlot') for (const slot of this.#slots) this.dropSlot(slot)
     else if (empty === 'drop') for (const held of [...this.held.values()]) this.drop(held.key, held)
     else {
-      for (const { created: _, base: __, ...held } of [...this.held.values()]) {
+      for (const held of [...this.held.values()]) {
         this.apply({
           ...held,
           value: '',
@@ -425,12 +423,7 @@ export class Trial {
   #apply(next: Held, entry: Entry): void {
     const { key } = next
     const old = this.held.get(key)
-    const order =
-      old === undefined
-        ? 1
-        : compareStamps(next.created ?? next, old.created ?? old) ||
-          compareStamps(next.base ?? next, old.base ?? old) ||
-          compareVersions(next, old)
+    const order = old === undefined ? 1 : compareVersions(next, old)
     const before = this.#displaced
     this.#doing = { what: 'apply', key }
     const outcome = this.store.apply(entry, this.now)

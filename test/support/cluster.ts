@@ -72,6 +72,14 @@ export interface Instance {
   accepting: boolean
 }
 
+/** Learns of every process before it runs, and after it has ended. */
+interface Watcher {
+  started(instance: Instance): void
+  /** The node has stopped in order. Its process ends when `done` is called. */
+  closing?(instance: Instance, done: () => void): void
+  ended(instance: Instance): void
+}
+
 export class Cluster {
   readonly clock = new FakeClock()
   readonly random: SeededRandom
@@ -83,8 +91,7 @@ export class Cluster {
   readonly #wallOffsetsMs = new Map<string, number>()
   /** Processes with a planned stop, and the callbacks for their end. */
   readonly #stops = new Map<Instance, () => void>()
-  /** Called for every process before it runs, and after it has ended. */
-  watcher: { started(instance: Instance): void; ended(instance: Instance): void } | null = null
+  watcher: Watcher | null = null
   /** Called when a process has exited because it has heard of a newer one with its name. */
   onExit: ((instance: Instance) => void) | null = null
   #hosts = 0
@@ -200,7 +207,7 @@ export class Cluster {
   #restart(instance: Instance): void {
     if (this.isStopping(instance)) return
     instance.node.transfer(30_000, () => {
-      instance.node.stop(500, () => {
+      this.#stopNode(instance, () => {
         this.network.kill(instance.host)
         if (this.instances.get(instance.name) !== instance) return
         this.instances.delete(instance.name)
@@ -223,7 +230,7 @@ export class Cluster {
       instance.clock.after(DRAIN_MS, () => {
         instance.accepting = false
         instance.clock.after(LAST_REQUESTS_MS, () => {
-          instance.node.stop(500, () => {
+          this.#stopNode(instance, () => {
             this.network.kill(instance.host)
             if (this.instances.get(name) === instance) this.instances.delete(name)
             this.watcher?.ended(instance)
@@ -231,6 +238,13 @@ export class Cluster {
           })
         })
       })
+    })
+  }
+
+  #stopNode(instance: Instance, done: () => void): void {
+    instance.node.stop(500, () => {
+      if (this.watcher?.closing === undefined) done()
+      else this.watcher.closing(instance, done)
     })
   }
 

@@ -1,4 +1,4 @@
-/** Volumes for the members of a simulated cluster. Every end of a process is a power cut. */
+/** Volumes for the members of a simulated cluster. Every kill is a power cut. */
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
@@ -49,6 +49,10 @@ export class Disks {
     let step = steps.next()
     for (; !step.done; step = steps.next()) step.value(() => {})
     return step.value
+  }
+
+  closing({ name }: Instance, done: () => void): void {
+    this.logs.get(name)?.close(done)
   }
 
   ended({ name, clock }: Instance): void {

@@ -116,6 +116,15 @@ export class FakeTopology implements Topology {
     return this.joining
   }
 
+  /** The number of slots that wait for an absent member. */
+  waitingSlots = 0
+
+  forceFailover(): number {
+    const slots = this.waitingSlots
+    this.waitingSlots = 0
+    return slots
+  }
+
   decommission(member: string, done: Done<string | null>): void {
     this.decommissioned.push(member)
     if (this.refusal === null) done(null, this.decommissionedName)
@@ -138,5 +147,6 @@ export function singleMemberInfo(name: string): ClusterInfo {
     join: () => 'asked',
     removeSeed: () => false,
     decommission: () => {},
+    forceFailover: () => 0,
   }
 }

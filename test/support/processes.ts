@@ -1,12 +1,13 @@
 /**
- * Real processes on loopback: starts members like `npm start` on separate ports, and ends them
- * after the test.
+ * Real processes on loopback or in a virtual network: starts members like `npm start` on separate
+ * ports, and ends them after the test.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import { freePorts } from './free-ports.ts'
+import type { Network } from './namespaces.ts'
 import { until } from './until.ts'
 
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
@@ -15,6 +16,7 @@ const PORTS_EACH = 8
 
 export interface Process {
   readonly name: string
+  readonly host: string
   readonly url: string
   readonly adminUrl: string
   readonly respPort: number
@@ -28,22 +30,22 @@ export class Processes {
   readonly members = new Map<string, Process>()
   readonly #ports = new Map<string, readonly number[]>()
   readonly #names: readonly string[]
-  /** Without brackets, and in the form before a port. */
-  readonly #host: string
-  readonly #urlHost: string
+  readonly #place: string | Network
   readonly #flags: Readonly<Record<string, string | number>>
   readonly #children: ChildProcess[] = []
 
-  /** `flags` apply to every member, with its name for `{name}`. All members listen on `host`. */
+  /**
+   * `flags` apply to every member, with its name for `{name}`. `place` is the address of all
+   * members, or a network with a host for each of `names`.
+   */
   constructor(
     names: readonly string[],
     flags: Readonly<Record<string, string | number>> = {},
-    host: string = '127.0.0.1',
+    place: string | Network = '127.0.0.1',
   ) {
     this.#names = names
     this.#flags = flags
-    this.#host = host
-    this.#urlHost = host.includes(':') ? `[${host}]` : host
+    this.#place = place
   }
 
   async startAll(): Promise<void> {
@@ -72,13 +74,14 @@ export class Processes {
       number,
     ]
     const seeds = this.#names
-      .map((other) => `${other}=${this.#urlHost}:${(this.#ports.get(other) as readonly number[])[1]}`)
+      .map((other) => `${other}=${this.#urlHost(other)}:${(this.#ports.get(other) as readonly number[])[1]}`)
       .join(',')
+    const host = this.#host(name)
     const flags = {
       name,
       seeds,
-      host: this.#host,
-      'advertise-host': this.#host,
+      host,
+      'advertise-host': host,
       'http-port': http,
       'gossip-port': gossip,
       'peer-port': peer,
@@ -92,9 +95,12 @@ export class Processes {
       'log-level': 'warn',
       ...this.#flags,
     }
+    const prefix = typeof this.#place === 'string' ? [] : this.#place.on(this.#names.indexOf(name))
+    const [command = '', ...words] = [...prefix, process.execPath]
     const child = spawn(
-      process.execPath,
+      command,
       [
+        ...words,
         ...NODE_FLAGS,
         MAIN,
         ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`.replace('{name}', name)),
@@ -106,8 +112,9 @@ export class Processes {
     this.#children.push(child)
     const member = {
       name,
-      url: `http://${this.#urlHost}:${http}`,
-      adminUrl: `http://${this.#urlHost}:${admin}`,
+      host,
+      url: `http://${this.#urlHost(name)}:${http}`,
+      adminUrl: `http://${this.#urlHost(name)}:${admin}`,
       respPort: resp,
       clusterPort: cluster,
       textPort: text,
@@ -151,6 +158,16 @@ export class Processes {
       child.kill('SIGKILL')
       await exit
     }
+  }
+
+  #host(name: string): string {
+    return typeof this.#place === 'string' ? this.#place : this.#place.address(this.#names.indexOf(name))
+  }
+
+  /** The host in the form before a port. */
+  #urlHost(name: string): string {
+    const host = this.#host(name)
+    return host.includes(':') ? `[${host}]` : host
   }
 }
 

@@ -126,7 +126,7 @@ test('each channel is opened with its own kind', () =>
 
 test('messages of any size are delivered, also empty ones', () =>
   between(async (a, _b, address, arrived) => {
-    const near = dial(a, address, 'bulk')
+    const near = dial(a, address, 'replication')
     const sizes = [0, 1, 127, 128, 16_383, 16_384, 1_000_000, 5_000_000, 3]
     for (const size of sizes) near.stream?.send(Buffer.alloc(size, size))
     assert.ok((near.stream?.queuedBytes as number) > 0)
@@ -243,7 +243,7 @@ test('there are no events after close, for streams or connection attempts', () =
     near.stream?.send(Buffer.from('x'))
     await until(() => arrived[0]?.[1].messages.length === 1, 'the stream to arrive')
     const far = (arrived[0] as (typeof arrived)[0])[1]
-    const inFlight = dial(a, address, 'bulk')
+    const inFlight = dial(a, address, 'replication')
     const nowhere = dial(a, '127.0.0.1:1', 'request')
     far.stream?.send(Buffer.from('late'))
     a.close()
@@ -288,10 +288,10 @@ test('a process can exit when its transports are closed', async () => {
     const [a, b] = [new GrpcStreams(new SystemClock()), new GrpcStreams(new SystemClock())]
     b.onStream((stream) => ({ message: () => stream.send(Buffer.from('re')), closed() {} }))
     const port = await b.listen('127.0.0.1', 0)
-    for (const channel of ['request', 'replication', 'bulk']) {
+    for (const channel of ['request', 'replication']) {
       const stream = a.dial('127.0.0.1:' + port, channel, {
         message() {
-          if (++responses === 3) { a.close(); b.close(); console.log('closed') }
+          if (++responses === 2) { a.close(); b.close(); console.log('closed') }
         },
         closed() {},
       })
@@ -386,7 +386,7 @@ function connectAsOutsider(port: number, body: Buffer): { readonly closed: () =>
   session.on('error', () => {})
   const call = session.request({
     [constants.HTTP2_HEADER_METHOD]: 'POST',
-    [constants.HTTP2_HEADER_PATH]: '/jackdaw.peer.v1.Peer/Bulk',
+    [constants.HTTP2_HEADER_PATH]: '/jackdaw.peer.v1.Peer/Replication',
     [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc',
     'grpc-encoding': 'gzip',
     te: 'trailers',

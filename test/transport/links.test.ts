@@ -152,14 +152,14 @@ function verdict(response: Buffer | undefined): { accepted: boolean; protocol?: 
 
 test('a peer has one link for each channel, and both sides know each other', () => {
   const { clock, a, b } = pair()
-  a.use('request', 'replication', 'bulk')
-  b.use('request', 'replication', 'bulk')
+  a.use('request', 'replication')
+  b.use('request', 'replication')
   a.links.keep(b.identity, address(b))
   clock.advance(50)
-  const channels = ['request', 'replication', 'bulk']
+  const channels = ['request', 'replication']
   assert.equal([...a.heard].sort(), channels.map((channel) => `dialled ${channel} b/22`).sort())
   assert.equal([...b.heard].sort(), channels.map((channel) => `accepted ${channel} a/11`).sort())
-  assert.is(a.dialTimes.length, 3)
+  assert.is(a.dialTimes.length, 2)
 })
 
 test('messages are delivered in both directions, in order', () => {

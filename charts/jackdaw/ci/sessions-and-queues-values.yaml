@@ -1,11 +1,12 @@
 # For sessions and job queues, in place of Redis with Sentinel: scripts can use any key, nothing is
-# evicted, an acknowledged write survives the crash of a pod, and the entries survive a stop of all
-# pods. All entries must fit into one pod.
+# evicted, an acknowledged write survives a partition or the crash of a pod, and the entries survive
+# a stop of all pods. All entries must fit into one pod. Run an odd number of pods.
 auth:
   enabled: true
 options:
   unshardedDatabases: all
   evictionPolicy: noeviction
   ack: replica
+  partition: refuse
 persistence:
   enabled: true

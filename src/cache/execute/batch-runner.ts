@@ -75,8 +75,7 @@ export class BatchRunner {
   execute(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = batch
     const ownership = this.#context.ownership
-    if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots)
-      return 0
+    if (ownership.fenced || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots) return 0
     // If another member serves the first key, it usually serves the others too.
     if (count === 0) return 0
     const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)

@@ -127,15 +127,23 @@ export class Executor {
       return
     }
     const { changes } = this.#disk
-    const { asked, wrote } = run()
+    let effect: Effect = { asked: false, wrote: false }
+    const acknowledge = this.#ownership.unacknowledged(() => {
+      effect = run()
+    })
+    const { asked, wrote } = effect
     const waitsForDisk = needsDisk === 'if changed' ? this.#disk.changes > changes : needsDisk && asked
     const finished = waitsForDisk ? this.#disk.join(confirmMs, done) : done
     if (ack === AckMode.Local || !asked) {
+      acknowledge()
       finished(null)
       return
     }
     timing?.enter('replicate')
-    this.#confirm(slot, ack, wrote, confirmMs, finished)
+    this.#confirm(slot, ack, wrote, confirmMs, (error) => {
+      if (error === null) acknowledge()
+      finished(error)
+    })
   }
 
   /**

@@ -36,7 +36,7 @@ export class LeaseEntries {
   tokenOf(key: Buffer, current: Version | null): Version | null {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
-    // Merges and invalidations do not look for leases.
+    // Invalidations do not look for leases.
     if (current !== null && compareVersions(current, lease) > 0) return null
     return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
   }
@@ -52,8 +52,8 @@ export class LeaseEntries {
   }
 
   /**
-   * Ends the lease of a key, if there is one. An expired lease replaces it, because a tombstone for
-   * each computed value would stay for minutes. An overwrite of the same size needs no memory.
+   * Ends the lease of a key, if there is one. An expired lease replaces it, because an overwrite of
+   * the same size needs no memory.
    */
   end(key: Buffer, slot: number): void {
     const lease = this.#peek(key)

@@ -5,7 +5,7 @@
  * nothing. The version of a write is above the versions of the replaced entry, of all earlier
  * writes of this member, and of the last flush.
  *
- * `key-state.ts` checks conditions, and `write-basis.ts` gives the creation stamp.
+ * `key-state.ts` checks conditions.
  *
  * A SET or DELETE whose response was lost is sent again. If its key was written since the first
  * attempt, a second execution could undo a later write, so its outcome stays unknown.
@@ -19,7 +19,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
 import { Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
-import { AT_VERSION, Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
+import { Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
@@ -44,7 +44,6 @@ import type { SlotOwnership } from '../ownership.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 import { LeaseEntries } from './lease-entries.ts'
 import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
-import { basisOf, KeysRead, setCreation } from './write-basis.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<
@@ -69,13 +68,17 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-export type Writes = Pick<
-  SlotOwnership,
-  'write' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'mayMerge' | 'mayBeBehind' | 'isInMinority' | 'term'
->
+export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'term'>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
+const POP_EVENTS: readonly number[] = [
+  EventCode.ListPopLeft,
+  EventCode.ListPopRight,
+  EventCode.SetPop,
+  EventCode.SortedSetPopMin,
+  EventCode.SortedSetPopMax,
+]
 
 export class OperationRunner {
   readonly #store: Entries
@@ -155,6 +158,22 @@ export class OperationRunner {
     if (operation.code === Op.Lease) return this.#lease(operation, state)
     if (operation.firstSentMs !== 0 && this.#mayUndo(operation, state)) return this.#fail('OUTCOME_UNKNOWN')
     if (state.live && isCollection(state.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
+    const outcome = this.#dispatch(operation, state)
+    if (!outcome.written && outcome.error === null && this.#isIdleWrite(operation, state))
+      this.#ownership.logWrite(operation.key, operation.keyStart, operation.keyEnd, slot)
+    return outcome
+  }
+
+  /**
+   * Whether a write without an effect was meant to change the key: it has found no key, or not the
+   * item to remove. A pop from an empty collection and a `SET NX` of an existing key only read.
+   */
+  #isIdleWrite({ code }: Operation, { live }: KeyState): boolean {
+    if (code === Op.WriteCollection) return !POP_EVENTS.includes(this.#commands.event)
+    return !live && operationRow(code)?.writes === true
+  }
+
+  #dispatch(operation: Operation, state: KeyState): Outcome {
     switch (operation.code) {
       case Op.Set:
         return this.#set(operation, state)
@@ -240,13 +259,10 @@ export class OperationRunner {
   #runList(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     let asked = false
     let wrote = false
-    const required = new KeysRead()
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
       // `refusalOf` has checked it, and earlier operations of the list may change the key.
       operation.firstSentMs = 0
-      required.mark(operation)
-      if (operation.code === Op.Require) required.add(operation)
       const outcome = this.runInUnit(operation)
       const skipped = operation.code === Op.Require && !outcome.requirementMet ? operation.skipCount : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
@@ -264,14 +280,13 @@ export class OperationRunner {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
     if (!known) {
-      // A later write may have expired or been evicted since.
+      // A later write may have left the store since.
       const { reason, ms } = this.#removalOf(operation.keyBytes())
-      if ((reason === 'expired' || reason === 'evicted') && ms + PRECISION_MS > firstSentMs) return true
+      if (reason !== null && reason !== 'invalidated' && ms + PRECISION_MS > firstSentMs) return true
       return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
     }
     const isOwn =
       live &&
-      found.createdMs === AT_VERSION &&
       found.valueBytes().equals(operation.valueBytes()) &&
       found.tagsLength === operation.tagsLength &&
       (found.expiresAtMs === NEVER) === (operation.expiry === ExpiryMode.None)
@@ -563,10 +578,7 @@ export class OperationRunner {
     return found.bytes > OLD_BYTES ? found.copy() : found.copyTo(this.#old, this.#oldBytes)
   }
 
-  /**
-   * Replaces a live entry by a tombstone. Without a live entry, writes a tombstone only if another
-   * member may have a value to merge.
-   */
+  /** Replaces a live entry by a tombstone. Without one, only the lease of the key ends. */
   #writeTombstone(
     operation: Operation,
     state: KeyState,
@@ -575,7 +587,7 @@ export class OperationRunner {
   ): Outcome {
     const result = this.#result
     result.length = 0
-    if (!state.live && !this.#ownership.mayMerge) {
+    if (!state.live) {
       if (this.#store.mayHaveLeases(state.slot)) this.#leases.end(operation.keyBytes(), state.slot)
       result.entry = old
       return result
@@ -635,7 +647,7 @@ export class OperationRunner {
     setTagStamp(entry, stamp)
   }
 
-  /** Sets the stamps of the entry and stores it. Returns false if there is no memory. */
+  /** Sets the version of the entry and stores it. Returns false if there is no memory. */
   #put(
     operation: Operation,
     entry: Entry,
@@ -647,15 +659,6 @@ export class OperationRunner {
     const token = operation.condition === Condition.IfLease ? operation : null
     if (token !== null) this.#hybrid.stampAt(token.ms, entry, token, replaced)
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
-    const basis = basisOf(operation, entry)
-    const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
-    const behind = isBehind
-      ? { isInMinority: this.#ownership.isInMinority, termMs: this.#ownership.term(slot)?.ms ?? 0 }
-      : null
-    setCreation(entry, basis, replaced, this.state.nowMs, behind)
-    // Another copy may have an older value that lasts longer.
-    entry.needsTombstone =
-      entry.expiresAtMs !== NEVER && (this.#ownership.mayMerge || this.#ownership.mayBeBehind(slot))
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

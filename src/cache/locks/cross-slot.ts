@@ -94,7 +94,7 @@ export class CrossSlotTransactions {
   }
 
   #attempt(request: CrossSlotRequest, deadlineMs: number): void {
-    const { ownership, clock, forwardTimeoutMs, store } = this.#context
+    const { clock, forwardTimeoutMs, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
       request.done(
         new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`),
@@ -107,7 +107,7 @@ export class CrossSlotTransactions {
       this.#retry(request, deadlineMs)
       return
     }
-    const entries = new LockedEntries(store, ownership)
+    const entries = new LockedEntries(store)
     const id = `${this.#context.name()} ${++this.#lastNumber}`
     const attempt: Attempt = { request, deadlineMs, lockedMs: 0, id, keys, entries }
     this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
@@ -214,7 +214,7 @@ export class CrossSlotTransactions {
    * again.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
-    const request = { id: attempt.id, ack: AckMode.Local, ackMs: 0, writes: [] }
+    const request = { id: attempt.id, ack: AckMode.Local, ackMs: 0, writes: [], idleKeys: [] }
     for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
     if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
     else attempt.request.done(error)
@@ -229,15 +229,19 @@ export class CrossSlotTransactions {
     const { written } = entries
     const byPrimary = keys.map(([name, own]) => {
       const slots = new Set(own.map((key) => slotOf(key)))
-      return { name, writes: written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd))) }
+      const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
+      return { name, writes, idleKeys: entries.idleKeys.filter((key) => slots.has(slotOf(key))) }
     })
     // If one message could not be sent, only the other primaries would write.
     if (byPrimary.some(({ writes }) => bytesOf(writes) > MAX_WRITTEN_BYTES)) {
       this.#abort(attempt, keys.length, tooLarge('writes', MAX_WRITTEN_BYTES))
       return
     }
-    const commit = ({ name, writes }: (typeof byPrimary)[number], done: (results: Reply<void>[]) => void): void => {
-      this.#unlock(name, { id, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) =>
+    const commit = (
+      { name, writes, idleKeys }: (typeof byPrimary)[number],
+      done: (results: Reply<void>[]) => void,
+    ): void => {
+      this.#unlock(name, { id, ack: request.ack, ackMs, writes, idleKeys }, forwardTimeoutMs, (result) =>
         done(writes.length > 0 ? [result] : []),
       )
     }

@@ -18,7 +18,6 @@ import type { Context } from '../context.ts'
 import { OperationRunner, type Writes } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { LOCK_MS } from '../options.ts'
-import type { SlotOwnership } from '../ownership.ts'
 import type { Locked, LockedWrite } from '../remote/call-table.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
@@ -51,31 +50,15 @@ export class LockedEntries
   }
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
-  readonly #ownership: Pick<SlotOwnership, 'mayMerge' | 'isInMinority'>
-  readonly #behind = new Set<number>()
+  /** The keys of the writes of this run that have changed nothing. */
+  idleKeys: Buffer[] = []
   #hasLeases = false
   /** The time of this run, in ms since 1970. */
   nowMs = 0
 
-  constructor(
-    { rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>,
-    ownership: Pick<SlotOwnership, 'mayMerge' | 'isInMinority'>,
-  ) {
+  constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>) {
     this.rules = rules
     this.tagRules = tagRules
-    this.#ownership = ownership
-  }
-
-  get mayMerge(): boolean {
-    return this.#ownership.mayMerge
-  }
-
-  get isInMinority(): boolean {
-    return this.#ownership.isInMinority
-  }
-
-  mayBeBehind(slot: number): boolean {
-    return this.#behind.has(slot)
   }
 
   /** The primaries have compared the terms of missing keys. */
@@ -104,11 +87,10 @@ export class LockedEntries
   }
 
   /** The response of the primary of `keys`. Its entries own their bytes. */
-  addLocked({ entries, remote, leases, missing, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+  addLocked({ entries, remote, leases, missing, isFull }: Locked, keys: readonly Buffer[]): void {
     for (const key of keys) this.#keys.add(key.toString('latin1'))
     for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
     if (isFull) this.#full.push(new Set(keys.map((key) => slotOf(key))))
-    for (const slot of behind) this.#behind.add(slot)
     this.#hasLeases ||= leases.length > 0
     for (const entry of [...entries, ...leases]) this.#locked.set(nameOf(entry), entry)
     for (const { entry, bytes } of remote) {
@@ -127,6 +109,7 @@ export class LockedEntries
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
     this.#entries.clear()
     this.#written.clear()
+    this.idleKeys = []
     this.commands.beginRun()
     for (const collection of this.#remote.values()) collection.beginRun()
     for (const [name, entry] of this.#locked) {
@@ -184,6 +167,10 @@ export class LockedEntries
 
   mayGrow(): boolean {
     return true
+  }
+
+  logWrite(key: Buffer, start: number, end: number): void {
+    this.idleKeys.push(Buffer.from(key.subarray(start, end)))
   }
 
   write(entry: Entry, _slot: number, _handle?: unknown, delta?: Delta): 'applied' {

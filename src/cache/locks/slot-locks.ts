@@ -44,9 +44,6 @@ import {
 } from '../remote/call-table.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
 
-/** Fetches of single keys end within this time. */
-const FETCH_MS = 1000
-
 export type LockResponse = ValueOf<typeof LOCK.response>
 
 interface LockRequest {
@@ -112,23 +109,9 @@ export class SlotLocks {
       respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
       return true
     }
-    // After a failover, other copies may have newer entries.
-    const incomplete = [...slots].filter((slot) => ownership.admission(slot) === 'fetch')
     ownership.lockSlots(slots)
-    const { clock } = this.#context
-    const lock: Lock = { slots, timer: clock.after(FETCH_MS + LOCK_MS, () => this.#release(id)), fetchedBytes: 0 }
-    this.#locks.set(id, lock)
-    const keysOf = (slot: number): Buffer[] => request.keys.filter((key) => slotOf(key) === slot)
-    const fetch = (slot: number, done: (nothing?: undefined) => void): void =>
-      ownership.fetchKeys(keysOf(slot), slot, done)
-    gather(incomplete, fetch, () => {
-      if (this.#locks.get(id) !== lock) {
-        respond('refused')
-        return
-      }
-      this.#renew(id, lock)
-      this.#respond(request)
-    })
+    this.#locks.set(id, { slots, timer: this.#context.clock.after(LOCK_MS, () => this.#release(id)), fetchedBytes: 0 })
+    this.#respond(request)
     return true
   }
 
@@ -168,8 +151,7 @@ export class SlotLocks {
       const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
       return version === null ? [] : [{ key, ...version }]
     })
-    const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
-    if (bytes <= maxBytes) respond({ entries, remote, leases, missing, behind, isFull })
+    if (bytes <= maxBytes) respond({ entries, remote, leases, missing, isFull })
     else {
       this.#release(id)
       respond(tooLarge('entries', maxBytes))
@@ -206,7 +188,7 @@ export class SlotLocks {
 
   /**
    * The stored entry, if it still has this version and its value. A lock does not prevent an
-   * eviction, an invalidation or a merge.
+   * eviction or an invalidation.
    */
   #collectionOf(key: Buffer, version: Version): Entry | null {
     const found = this.#found
@@ -238,14 +220,16 @@ export class SlotLocks {
   }
 
   /** Handles `UNLOCK`. Transactions of this member call it directly. */
-  unlock({ id, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
+  unlock(request: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
+    const { id, ack, ackMs, writes, idleKeys } = request
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
     // A majority lease can lapse for a round trip, and other primaries have written their part.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
       const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
-      clock.after(LOCK_RETRY_MS, () => this.unlock({ id, ack, ackMs, writes: kept }, respond))
+      const later = { ...request, writes: kept, idleKeys: idleKeys.map((key) => Buffer.from(key)) }
+      clock.after(LOCK_RETRY_MS, () => this.unlock(later, respond))
       return
     }
     if (!isValid || this.#lacksCollection(writes)) {
@@ -255,26 +239,32 @@ export class SlotLocks {
     }
     const written = new Set<number>()
     let full = false
-    store.unit.run('admitted', () => {
+    const apply = (): void => {
+      for (const key of idleKeys) ownership.logWrite(key, 0, key.length, slotOf(key))
       for (const write of writes) {
         const slot = slotOf(write.entry.key, write.entry.keyStart, write.entry.keyEnd)
         if (!lock.slots.has(slot)) continue
         if (this.#write(write, slot) === 'full') full = true
         else written.add(slot)
       }
-    })
+    }
+    const acknowledge = ownership.unacknowledged(() => store.unit.run('admitted', apply))
     this.#release(id)
     if (full && written.size > 0)
       respond(new CacheError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))
     else if (full) respond(unchangedError('OUT_OF_MEMORY'))
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
-        ownership.waitForAck(slot, ack === AckMode.All, ackMs, done)
+        ownership.waitForAck(slot, ack === AckMode.All, ackMs, (confirmed) => {
+          // At the first confirmation, because that slot may be deposed before the last one.
+          if (confirmed) acknowledge()
+          done(confirmed)
+        })
       const reply = (error: CacheError | null): void => respond(error ?? undefined)
       const finished = written.size > 0 ? this.#disk.join(ackMs, reply) : reply
-      gather(ack === AckMode.Local ? [] : [...written], confirm, (all) =>
-        finished(all.includes(false) ? notConfirmed() : null),
-      )
+      const awaited = ack === AckMode.Local ? [] : [...written]
+      if (awaited.length === 0) acknowledge()
+      gather(awaited, confirm, (all) => finished(all.includes(false) ? notConfirmed() : null))
     }
   }
 

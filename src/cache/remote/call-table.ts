@@ -164,8 +164,6 @@ const locked = struct({
   leases: list(u32, entry),
   /** The versions of watched keys without a value. */
   missing: list(u32, struct({ key: block, ms: u48, counter: u16, writer: text })),
-  /** The slots in which the primary may be behind. */
-  behind: list(u32, u16),
   /** The primary has no memory for a further value. */
   isFull: bool,
 })
@@ -231,7 +229,7 @@ export type LockedWrite = ValueOf<typeof lockedWrite>
  */
 export const UNLOCK = call(
   CallKind.Unlock,
-  struct({ id: text, ack: u8, ackMs: u32, writes: list(u32, lockedWrite) }),
+  struct({ id: text, ack: u8, ackMs: u32, writes: list(u32, lockedWrite), idleKeys: list(u32, block) }),
   reply(nothing),
 )
 
@@ -262,6 +260,8 @@ export const MEMBER_STATS = call(
 )
 /** The receiver leaves permanently. */
 export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
+/** See `Topology.forceFailover`. */
+export const FORCE_FAILOVER = call(CallKind.ForceFailover, nothing, u32)
 /** When and why the receiver has removed a stored key, as JSON. */
 export const REMOVAL = call<Buffer, Removal>(CallKind.Removal, rest, {
   write: (writer, removal) => writer.raw(Buffer.from(JSON.stringify(removal))),

@@ -9,7 +9,6 @@ import { ByteWriter } from '../../lib/bytes.ts'
 import { block, bool, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
-import { isSharded } from '../../model/slot.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
@@ -55,8 +54,6 @@ export class FunctionCalls {
     this.#router.run({
       kind: CallKind.Function,
       slot,
-      keys: () => keys,
-      usesAnyKey: isAnyUnsharded(keys),
       bytes: bytesOf(keys),
       timing,
       writes: true,
@@ -111,13 +108,9 @@ export class FunctionCalls {
       })
     }
     const fail = this.#router.refusal(slot, respond)
-    const [bytes, usesAnyKey] = [bytesOf(keys) + body.length, isAnyUnsharded(keys)]
-    this.#router.serve({ slot, keys: () => keys, usesAnyKey, bytes, timing, execute, fail }, timeoutMs)
+    const bytes = bytesOf(keys) + body.length
+    this.#router.serve({ slot, bytes, timing, execute, fail }, timeoutMs)
   }
-}
-
-function isAnyUnsharded(keys: readonly Buffer[]): boolean {
-  return keys.some((key) => !isSharded(databaseOf(key, 0)))
 }
 
 function bytesOf(keys: readonly Buffer[]): number {

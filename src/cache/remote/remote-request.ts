@@ -7,7 +7,6 @@
 import { type ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
-import { leaseKey } from '../../model/stored-key.ts'
 import type { Timing } from '../../model/timing.ts'
 import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
 import { isCollectionCommand } from '../execute/transaction-size.ts'
@@ -20,7 +19,6 @@ import {
   operationRow,
   type Requester,
   Result,
-  usesLease,
 } from '../operation.ts'
 import {
   type DecodedRequest,
@@ -50,10 +48,6 @@ export type Respond = (response: Buffer) => void
 /** A request that can be executed here. */
 export interface Request {
   readonly slot: number
-  /** The keys that the request reads or writes. */
-  keys(): readonly Buffer[]
-  /** It may use other keys of the slot, too. So it waits until a failover has fetched all. */
-  readonly usesAnyKey?: boolean
   /** Memory of the request while it waits. */
   readonly bytes: number
   readonly timing: Timing | null
@@ -95,7 +89,6 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
   return {
     kind,
     slot,
-    keys: () => [...list.flatMap(keysOf), ...list.filter(usesLease).map((operation) => leaseKey(operation.keyBytes()))],
     bytes: list.reduce((sum, operation) => sum + operation.bytes, 0),
     timing: first?.timing ?? null,
     requester: first?.requester ?? null,

@@ -24,7 +24,7 @@ import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
-import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
+import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import {
   type DecodedRequest,
@@ -72,8 +72,6 @@ export class RequestRouter {
   readonly #wakeSoon: () => void
   readonly #wakeLater: () => void
   #queuedBytes = 0
-  /** Requests whose keys are being fetched from other copies. */
-  #asking = 0
   /** While the queue is processed: which members can be reached. */
   #reached: Map<string, boolean> | null = null
   #closed = false
@@ -187,8 +185,8 @@ export class RequestRouter {
     const { ownership } = this.#context
     const admission = ownership.admission(request.slot)
     const route = remote === null ? null : ownership.route(request.slot)
-    if (admission === 'execute' || admission === 'fetch') {
-      this.#execute(pending, admission)
+    if (admission === 'execute') {
+      this.#execute(pending)
     } else if (remote !== null && route !== null) {
       this.#send(pending, remote, route)
     } else if (admission === 'forward') {
@@ -199,7 +197,7 @@ export class RequestRouter {
     }
   }
 
-  #execute(pending: Pending, admission: 'execute' | 'fetch'): void {
+  #execute(pending: Pending): void {
     const { request } = pending
     if (!pending.hasRoom && !this.#largeWrites.mayBegin(request.slot, request.bytes)) {
       request.timing?.enter('queue')
@@ -207,18 +205,8 @@ export class RequestRouter {
         pending.hasRoom = true
         this.#attempt(pending)
       })
-    } else if (admission === 'execute') {
-      this.#executeNow(pending)
-    } else if (this.#asking >= MAX_FETCHING || this.#closed || request.usesAnyKey === true) {
-      this.#enqueue(pending)
     } else {
-      this.#asking++
-      request.timing?.enter('queue')
-      this.#context.ownership.fetchKeys(request.keys(), request.slot, () => {
-        this.#asking--
-        if (!this.#closed && this.#context.ownership.executes(request.slot)) this.#executeNow(pending)
-        else this.#enqueue(pending)
-      })
+      this.#executeNow(pending)
     }
   }
 

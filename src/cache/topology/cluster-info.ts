@@ -45,4 +45,7 @@ export interface ClusterInfo {
 
   /** This member leaves permanently. */
   decommission(): void
+
+  /** `Topology.forceFailover` for this member alone. */
+  forceFailover(): number
 }

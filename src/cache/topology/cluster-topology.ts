@@ -11,7 +11,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { clientKey, databaseOf } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { DECOMMISSION_MS, MAX_SNAPSHOT_AGE_MS, MEMBER_STATS_MS } from '../options.ts'
-import { DECOMMISSION, MEMBER_STATS, REMOVAL } from '../remote/call-table.ts'
+import { DECOMMISSION, FORCE_FAILOVER, MEMBER_STATS, REMOVAL } from '../remote/call-table.ts'
 import { type Call, MemberCalls } from '../remote/member-calls.ts'
 import type { ClusterInfo } from './cluster-info.ts'
 import { clusterReport } from './cluster-report.ts'
@@ -49,6 +49,7 @@ export class ClusterTopology implements Topology {
     this.#clusterInfo = clusterInfo
     calls.handle(MEMBER_STATS, (_request, respond) => respond(this.#ownStats()))
     calls.handle(REMOVAL, (key, respond) => respond(clusterInfo.removalOf(key)))
+    calls.handle(FORCE_FAILOVER, (_request, respond) => respond(clusterInfo.forceFailover()))
     calls.handle(DECOMMISSION, (_request, respond) => respond(clusterInfo.decommission()))
   }
 
@@ -131,6 +132,13 @@ export class ClusterTopology implements Topology {
 
   join(address: string): JoinResult {
     return this.#clusterInfo.join(address)
+  }
+
+  forceFailover(): number {
+    // If the call fails, a member that has ended its wait takes the slots a little later.
+    for (const { name } of this.#clusterInfo.members().filter(isLive))
+      if (name !== this.self) this.#calls.call(name, FORCE_FAILOVER, undefined, DECOMMISSION_MS, () => {})
+    return this.#clusterInfo.forceFailover()
   }
 
   decommission(member: string, done: Done<string | null>): void {

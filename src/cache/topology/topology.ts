@@ -190,4 +190,10 @@ export interface Topology {
    * `TRY_AGAIN`.
    */
   decommission(member: string, done: Done<string | null>): void
+
+  /**
+   * Ends the wait of all live members for absent ones that may have the entries of slots without a
+   * primary. These entries are lost. Returns the number of such slots.
+   */
+  forceFailover(): number
 }

@@ -98,6 +98,8 @@ function textOf({ reason, ms }: Removal, nowMs: number): string {
       return `A client flushed all keys ${ago} (FLUSHALL or FLUSHDB). If the key existed then, it was removed with them.`
     case 'lost':
       return `Its slot was lost in a failover ${ago}: the primary failed, and no replica was in sync. If the key existed then, it was lost too. More copies of each key prevent this.`
+    case 'conflict':
+      return `It was removed ${ago}, after a partition or a pause: a primary that was deposed had written it, and values of two primaries are never merged. With partition=refuse and ack=replica, only one of them acknowledges writes.`
     case null:
       return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed before.`
   }

@@ -16,7 +16,7 @@ import type { Version } from '../../model/version.ts'
 import { rethrowIfFatal } from './fault-barrier.ts'
 import { type Attempt, KeyWaiters } from './key-waiters.ts'
 
-/** Limit for a lease and for a wait. Below the lifetime of tombstones and invalidation rules. */
+/** Limit for a lease and for a wait. Below the lifetime of invalidation rules. */
 export const MAX_LEASE_MS = 300_000
 const RETRY_MS = 100
 

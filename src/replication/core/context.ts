@@ -5,12 +5,10 @@ import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import type { ChangeStream } from './change-stream.ts'
-import type { Checkpoints } from './checkpoints.ts'
 import type { Discards } from './discards.ts'
 import type { PeerCalls, PeerIdentity } from './peers.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
-import type { WatermarkTable } from './watermark-table.ts'
 
 /** What replication needs to know about other members. `ClusterMembers` implements it. */
 export interface Members {
@@ -22,6 +20,8 @@ export interface Members {
   unreachable(): readonly string[]
   /** Whether an expected member is not live, even if it is known to be stopped. */
   isAnyAbsent(): boolean
+  /** Whether this member runs alone, and may still be told to join a cluster. */
+  isStandalone(): boolean
   /** The members that are expected or may be running, including this one. */
   voters(): ListedVoters
 }
@@ -58,14 +58,14 @@ export interface ReplicationOptions {
   readonly routesChanged: () => void
   /** The primary has removed an entry, and so has this replica. The entry may be a tombstone. */
   readonly replicaDropped: (entry: Entry) => void
+  /** The key of the entry is missing because a deposed primary has written it. */
+  readonly conflicted: (entry: Entry) => void
   /** The routing table has a new version, which gossip announces. */
   readonly tablePublished: (version: number) => void
 }
 
 export interface Context extends ReplicationOptions {
   readonly table: SlotTable
-  readonly watermarks: WatermarkTable
-  readonly checkpoints: Checkpoints
   readonly discards: Discards
   readonly changes: ChangeStream
   readonly view: () => ClusterView
@@ -79,6 +79,8 @@ export interface Context extends ReplicationOptions {
    * the first one after a pause.
    */
   readonly isFenced: () => boolean
+  /** Whether an absent member may still have copies, in its memory or on its volume. */
+  readonly mayCopiesReturn: () => boolean
   /** Calls `routesChanged` at the end of the turn. */
   readonly routesChangedSoon: () => void
 }

@@ -1,80 +1,109 @@
 /**
- * Discards: remove the entries of a slot that a rule selects. An ordinary slot is done at once. A
- * large one takes many turns, because a database that is not sharded can have millions of entries.
+ * Discards: remove the entries of a slot, or those that a function selects. Each turn does a
+ * limited amount of this work, because many slots may be due at once, and a database that is not
+ * sharded can have millions of entries in one.
  *
- * Until then, the copy still has entries that do not count. So it is not sent, filled, found equal
- * to another one, or taken over. The primary's stream goes on, and its entries are kept.
+ * Until then, the copy still has entries that do not count. So it is not filled, found equal to
+ * another one, transferred or taken over. Entries with later versions than the slot has had
+ * are kept.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { LARGE_SLOT_ENTRIES } from '../../model/slot.ts'
-import { compareStamps } from '../../model/version.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { compareStamps, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import { DELETED_ENTRIES_PER_TURN } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 
-interface Discard {
-  readonly slot: number
+export interface Selection {
   readonly selects: (entry: Entry) => boolean
-  readonly removed: (entry: Entry) => void
+  /** Removes a selected entry, which has no value here. Default: only from the store. */
+  readonly remove?: (entry: Entry) => void
+}
+
+interface Discard {
+  /** `null`: all entries, in one step. */
+  readonly selection: Selection | null
+  /** Later versions were written after the discard began. */
+  readonly until: Stamp
   position: number | null
 }
 
+const ALL: Selection = { selects: () => true }
+
 export class Discards {
+  /** The slots with a pending discard. Must not be modified. */
+  readonly slots = new SlotSet()
   readonly #store: SlotStore
-  /** In the order in which they were begun. */
-  readonly #pending: Discard[] = []
+  /** By slot, in the order in which they were begun. */
+  readonly #pending = new Map<number, Discard[]>()
+  #examinedInTurn = 0
   readonly #continueSoon: () => void
 
   constructor({ clock, store }: { readonly clock: Clock; readonly store: SlotStore }) {
     this.#store = store
     this.#continueSoon = coalesced(clock, 'soon', () => {
-      const [first] = this.#pending
-      if (first !== undefined && this.#step(first)) this.#pending.shift()
-      if (this.#pending.length > 0) this.#continueSoon()
+      this.#examinedInTurn = 0
+      if (this.#pending.size > 0) this.#continue()
     })
   }
 
-  /** Removes the present entries that `selects`. `removed` gets each one, without its value. */
-  begin(slot: number, selects: Discard['selects'], removed: Discard['removed'] = () => {}): void {
-    const discard: Discard = { slot, selects, removed, position: null }
-    if (!this.isPending(slot) && this.#step(discard)) return
+  /** Without a selection, `finish` must be called before the slot gets a further entry. */
+  begin(slot: number, selection: Selection | null = null): void {
+    const entries = this.#store.slotEntries(slot)
+    // The disk may still have expired entries, whose versions would hide those of the next copy.
+    if (selection === null) this.#store.log?.slotDropped(slot)
+    if (entries === 0) return
     const { ms, counter } = this.#store.highestStamp
-    this.#pending.push({ ...discard, selects: (entry) => compareStamps(entry, { ms, counter }) <= 0 && selects(entry) })
-    this.#continueSoon()
+    const newestMs = this.#store.slotNewestMs(slot)
+    const until = { ms: newestMs, counter: newestMs < ms ? MAX_COUNTER : counter }
+    const discard = { selection: selection ?? (entries > LARGE_SLOT_ENTRIES ? ALL : null), until, position: null }
+    this.#pending.set(slot, [...(this.#pending.get(slot) ?? []), discard])
+    this.slots.add(slot)
+    this.#continue()
   }
 
-  get isAnyPending(): boolean {
-    return this.#pending.length > 0
-  }
-
-  isPending(slot: number): boolean {
-    return this.#pending.some((discard) => discard.slot === slot)
-  }
-
-  /** Whether the entry is about to be removed. */
-  covers(entry: Entry, slot: number): boolean {
-    return this.#pending.some((discard) => discard.slot === slot && discard.selects(entry))
+  /** Completes the discards of the slot now, unless it is large. Returns whether none is left. */
+  finish(slot: number): boolean {
+    while (this.slots.has(slot) && this.#store.slotEntries(slot) <= LARGE_SLOT_ENTRIES) this.#step(slot)
+    return !this.slots.has(slot)
   }
 
   close(): void {
-    this.#pending.length = 0
+    this.#pending.clear()
+    this.slots.clear()
   }
 
-  /** Returns whether the slot is done. */
-  #step(discard: Discard): boolean {
+  #continue(): void {
+    while (this.#pending.size > 0 && this.#examinedInTurn < DELETED_ENTRIES_PER_TURN)
+      this.#step(this.#pending.keys().next().value as number)
+    this.#continueSoon()
+  }
+
+  #step(slot: number): void {
+    const discards = this.#pending.get(slot) as Discard[]
+    const discard = discards[0] as Discard
+    if (discard.selection === null) this.#examinedInTurn += 1 + this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+    else this.#removeSelected(slot, discard, discard.selection)
+    if (discard.position === null) discards.shift()
+    if (discards.length > 0) return
+    this.#pending.delete(slot)
+    this.slots.delete(slot)
+  }
+
+  #removeSelected(slot: number, discard: Discard, { selects, remove }: Selection): void {
     const store = this.#store
     const selected: Entry[] = []
-    const most = store.slotEntries(discard.slot) > LARGE_SLOT_ENTRIES ? DELETED_ENTRIES_PER_TURN : LARGE_SLOT_ENTRIES
     let examined = 0
     const examine = (entry: Entry): boolean => {
-      if (discard.selects(entry)) selected.push(entry.copy(false))
-      return ++examined <= most
+      if (compareStamps(entry, discard.until) <= 0 && selects(entry)) selected.push(entry.copy(false))
+      return ++examined < DELETED_ENTRIES_PER_TURN
     }
-    discard.position = store.scanSlot(discard.slot, discard.position, examine, most)
+    discard.position = store.scanSlot(slot, discard.position, examine, DELETED_ENTRIES_PER_TURN)
+    this.#examinedInTurn += discard.position === null ? 1 + examined : DELETED_ENTRIES_PER_TURN
     for (const entry of selected) {
-      store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
-      discard.removed(entry)
+      if (remove === undefined) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+      else remove(entry)
     }
-    return discard.position === null
   }
 }

@@ -10,7 +10,6 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
-import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 
 /**
  * The routing table of a member: its slots that are in sync, and the slots it is primary of, by
@@ -75,39 +74,34 @@ export function decodeSlotSet(body: Buffer): SlotSet {
   return SlotSet.decode(new ByteReader(body))
 }
 
-/** The slots, and the held checkpoints of all that were offered. */
-export function encodeDeletable(slots: SlotSet, held: ReadonlyMap<number, Stamp>): Buffer {
-  const writer = new ByteWriter(64)
-  slots.encode(writer)
-  encodePurgeWatermarks(writer, held)
-  return writer.toBuffer()
+/**
+ * What a member has of a slot. Each of its entries is one that the primary of `term` had at
+ * `position`.
+ */
+export interface Copy {
+  readonly term: Term
+  readonly position: Stamp
+  /** It has all entries that the primary had then. */
+  readonly isComplete: boolean
+  /** It was loaded from disk. */
+  readonly isRestored: boolean
 }
-
-export function decodeDeletable(body: Buffer): { slots: SlotSet; held: ReadonlyMap<number, Stamp> } {
-  const reader = new ByteReader(body)
-  return { slots: SlotSet.decode(reader), held: decodePurgeWatermarks(reader) }
-}
-
-/** How complete a member's copy of a slot is, in ascending order. */
-export const CopyState = {
-  None: 0,
-  Partial: 1,
-  /** The copy was in sync until its primary became silent. */
-  Silent: 2,
-  InSync: 3,
-  /** The member is primary, or about to become it. */
-  Primary: 4,
-} as const
 
 export interface SlotStatus {
+  /** The highest term that the member knows. */
   readonly term: Term | null
-  /** A `CopyState`. A value from the network may be higher than all known ones. */
-  readonly copy: number
-  /** The copy has every entry below this stamp. */
-  readonly position: Stamp
-  /** The highest known version of a purged tombstone of the slot. */
-  readonly watermark: Stamp
+  readonly copy: Copy | null
+  /**
+   * Until when the member knows that the slot was in use, in ms since 1970: now if it knows a term,
+   * else the last time on its volume, or 0.
+   */
+  readonly seenMs: number
 }
+
+const HAS_TERM = 1
+const HAS_COPY = 2
+const IS_COMPLETE = 4
+const IS_RESTORED = 8
 
 interface StatusGroup {
   readonly status: SlotStatus
@@ -115,35 +109,37 @@ interface StatusGroup {
 }
 
 export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus): Buffer {
-  const groups = new Map<string, StatusGroup>()
-  // Most slots of a term have the same status, and then need no id.
-  const lastGroups = new Map<Term | null, StatusGroup>()
-  let group: StatusGroup | undefined
+  // By the term of the copy, or the known one. Most slots of a term have the same status.
+  const byTerm = new Map<Term | null, StatusGroup[]>()
   for (const slot of slots) {
     const status = statusOf(slot)
-    const { term, copy, position, watermark } = status
-    if (group?.status.term !== term) group = lastGroups.get(term)
-    if (
-      group?.status.copy !== copy ||
-      compareStamps(group.status.position, position) !== 0 ||
-      compareStamps(group.status.watermark, watermark) !== 0
-    ) {
-      const owner = term && [term.ms, term.counter, term.name, term.generation, term.hasQuorum, term.from?.name]
-      const id = `${copy} ${position.ms} ${position.counter} ${watermark.ms} ${watermark.counter} ${owner}`
-      group = groups.get(id) ?? { status, slots: new SlotSet() }
-      groups.set(id, group)
-      lastGroups.set(term, group)
-    }
-    group.slots.add(slot)
+    const term = status.copy?.term ?? status.term
+    const groups = byTerm.get(term) ?? []
+    const group = groups.findLast((other) => isSameStatus(other.status, status))
+    if (group === undefined) byTerm.set(term, [...groups, { status, slots: SlotSet.of([slot]) }])
+    else group.slots.add(slot)
   }
-  const writer = new ByteWriter(1024).u16(groups.size)
-  for (const { status, slots: members } of groups.values()) {
-    encodeStamp(writer.u8(status.copy), status.position)
-    encodeStamp(writer, status.watermark).u8(status.term === null ? 0 : 1)
-    if (status.term !== null) encodeTerm(writer, status.term)
+  const groups = [...byTerm.values()].flat()
+  const writer = new ByteWriter(1024).u16(groups.length)
+  for (const { status, slots: members } of groups) {
+    const { term, copy, seenMs } = status
+    const state =
+      copy === null ? 0 : HAS_COPY | (copy.isComplete ? IS_COMPLETE : 0) | (copy.isRestored ? IS_RESTORED : 0)
+    writer.u8(state | (term === null ? 0 : HAS_TERM)).u48(seenMs)
+    if (term !== null) encodeTerm(writer, term)
+    if (copy !== null) encodeTerm(encodeStamp(writer, copy.position), copy.term)
     members.encode(writer)
   }
   return writer.toBuffer()
+}
+
+function isSameStatus({ term, copy, seenMs }: SlotStatus, other: SlotStatus): boolean {
+  if (term !== other.term || seenMs !== other.seenMs) return false
+  if (copy === null || other.copy === null) return copy === other.copy
+  const { isComplete, isRestored, position } = other.copy
+  return (
+    copy.isComplete === isComplete && copy.isRestored === isRestored && compareStamps(copy.position, position) === 0
+  )
 }
 
 /** A response. A failover holds one of each member, so it has no object for each slot. */
@@ -171,11 +167,14 @@ export function decodeSlotStatus(body: Buffer): SlotStatuses {
   const statuses = new SlotStatuses()
   const count = Math.min(reader.u16(), SLOT_COUNT)
   for (let i = 0; i < count; i++) {
-    const copy = reader.u8()
-    const position = decodeStamp(reader)
-    const watermark = decodeStamp(reader)
-    const term = reader.u8() === 1 ? decodeTerm(reader) : null
-    statuses.add({ term, copy, position, watermark }, SlotSet.decode(reader))
+    const [flags, seenMs] = [reader.u8(), reader.u48()]
+    const term = (flags & HAS_TERM) === 0 ? null : decodeTerm(reader)
+    const [isComplete, isRestored] = [(flags & IS_COMPLETE) !== 0, (flags & IS_RESTORED) !== 0]
+    const copy =
+      (flags & HAS_COPY) === 0
+        ? null
+        : { position: decodeStamp(reader), term: decodeTerm(reader), isComplete, isRestored }
+    statuses.add({ term, copy, seenMs }, SlotSet.decode(reader))
   }
   return statuses
 }

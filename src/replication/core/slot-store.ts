@@ -6,7 +6,7 @@ import type { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import type { RequestBatch } from '../../model/request-batch.ts'
-import { LARGE_SLOT_ENTRIES } from '../../model/slot.ts'
+import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { StoreLog } from '../../model/store-log.ts'
 import type { TagRule } from '../../model/tags.ts'
@@ -26,6 +26,7 @@ export interface SlotStore {
   readonly roomBytes: number
   readonly growthBytes: number
   bytesFor(entry: Entry): number
+  readonly evictsAnyKey: boolean
   isEvictable(entry: Entry): boolean
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number
   victimSlot(slots: SlotSet, nowMs: number): number
@@ -46,6 +47,8 @@ export interface SlotStore {
     mostHidden?: number,
   ): number | null
   slotEntries(slot: number): number
+  slotNewestMs(slot: number): number
+  mayHaveLeases(slot: number): boolean
   slotBytes(slot: number): number
   slotDigest(slot: number): { readonly high: number; readonly low: number }
   dropSlot(slot: number, most: number): number
@@ -59,10 +62,17 @@ export interface SlotStore {
     after(number: number, most: number): readonly (TagRule & { readonly number: number })[]
   }
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
-  forgetRules(nowMs: number, keepsOld: boolean): Stamp | null
+  forgetRules(nowMs: number, keepsOld: boolean): void
 }
 
 /** The digest of a slot, or `null` if it includes entries that a rule has hidden. */
 export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
   return store.hasHiddenEntries && store.slotEntries(slot) > LARGE_SLOT_ENTRIES ? null : store.slotDigest(slot)
+}
+
+/** The memory of the entries of these slots. */
+export function bytesOf(store: SlotStore, slots: SlotSet): number {
+  let bytes = 0
+  for (let slot = slots.next(0); slot < SLOT_COUNT; slot = slots.next(slot + 1)) bytes += store.slotBytes(slot)
+  return bytes
 }

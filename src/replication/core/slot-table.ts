@@ -1,9 +1,10 @@
 /**
  * The slot table: the state of all 16,384 slots as this member knows it.
  *
- * For each slot, the table has the highest known term, the role of this member, and the term under
- * which its copy is in sync. The copy is in sync if both terms are equal. A higher term that did
- * not arrive through the replication stream therefore ends that.
+ * For each slot, the table has the highest known term, the role of this member, and the state of
+ * its copy. A copy has the term of the primary that it last followed, and only entries of that
+ * primary. It is complete if it has all of them, and in sync while that primary owns the slot and
+ * is heard.
  *
  * `ROLE_CHANGES` lists the legal changes of role. Any other change fails an assertion.
  */
@@ -13,39 +14,28 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps } from '../../model/version.ts'
-import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
-import { type PeerIdentity, sameProcess } from './peers.ts'
+import { compareAges, compareTerms, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
+import { sameProcess } from './peers.ts'
 
 /** The role of this member in one slot. */
 export const Role = {
   /** This member is a replica, or has no copy. */
   None: 0,
-  /** A failover is in progress. */
-  Candidate: 1,
   /** The only role that executes requests. */
-  Primary: 2,
+  Primary: 1,
   /** The slot was transferred, and its new owner has not confirmed that yet. */
-  Migrating: 3,
+  Migrating: 2,
 } as const
 export type Role = (typeof Role)[keyof typeof Role]
 
 /** The legal changes of role, by the method of `SlotTable` that makes them. */
 const ROLE_CHANGES = {
-  // From `Migrating` if the target of the transfer is gone.
-  beginFailover: { from: [Role.None, Role.Migrating], to: Role.Candidate },
-  cancelFailover: { from: [Role.Candidate], to: Role.None },
   // After a transfer to this member, a failover, or a transfer that was reverted.
-  take: { from: [Role.None, Role.Candidate, Role.Migrating], to: Role.Primary },
+  take: { from: [Role.None, Role.Migrating], to: Role.Primary },
   beginMigration: { from: [Role.Primary], to: Role.Migrating },
   endMigration: { from: [Role.Migrating], to: Role.None },
-  adopt: { from: [Role.Candidate, Role.Primary, Role.Migrating], to: Role.None },
+  adopt: { from: [Role.Primary, Role.Migrating], to: Role.None },
 } satisfies Record<string, { from: Role[]; to: Role }>
-
-/**
- * The member that has every entry of a copy. `any`: every owner of the slot has them, until one
- * crashes. `none`: no member is known to have all.
- */
-export type MergedInto = PeerIdentity | 'any' | 'none'
 
 export interface SlotTableEvents {
   /** The time in ms of the clock. */
@@ -60,9 +50,9 @@ export interface SlotTableEvents {
    * Another member is primary under a higher term. This member has stopped executing requests for
    * the slot.
    */
-  onDeposed(slot: number, by: Term): void
-  /** The slot has a term that its known owner has not passed on. */
-  onFailover(slot: number, by: Term): void
+  onDeposed(slot: number, before: Term, by: Term): void
+  /** The slot has a term of another history. This member still has its role. */
+  onHistoryChanged(slot: number, before: Term, by: Term): void
 }
 
 /** One process of a member, and the slots whose highest known term it has. */
@@ -84,13 +74,16 @@ const NO_SLOTS = new SlotSet()
 export class SlotTable {
   /** Slots of a transaction over several slots. They are not transferred while it runs. */
   readonly lockedSlots = new SlotSet()
-  /** Copies from disk that were neither found equal to their owner's nor replaced yet. */
+  /** Copies from disk that have not followed a primary yet. Must not be modified. */
   readonly restored = new SlotSet()
+  /** Must not be modified. */
+  readonly completeCopies = new SlotSet()
+  /** Copies whose term or completeness has changed. `Volume` removes those that it has recorded. */
+  readonly changedCopies = new SlotSet()
   readonly #events: SlotTableEvents
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #inSyncTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
-  readonly #silentTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
-  readonly #mergedInto: MergedInto[] = new Array(SLOT_COUNT).fill('any')
+  readonly #copyTerms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #roles = new Uint8Array(SLOT_COUNT)
   readonly #hasCopy = new Uint8Array(SLOT_COUNT)
   /** Derived from the arrays above and kept up to date, because requests read it. */
@@ -102,7 +95,7 @@ export class SlotTable {
   readonly primarySlots = new SlotSet()
   /** Number of slots that were transferred and whose new owner has not confirmed yet. */
   migrating = 0
-  /** Slots in which this member is primary, candidate or migrating. Must not be modified. */
+  /** Slots in which this member is primary or migrating. Must not be modified. */
   readonly activeSlots = new SlotSet()
   /** Increases with every change of the set of primary slots. */
   primaryVersion = 1
@@ -141,9 +134,9 @@ export class SlotTable {
     return sameNumberUntil(this.#roles, from, to)
   }
 
-  /** Within a run with the same term: for runs with the same `hasCopy` and `needsMerge`. */
+  /** For runs with the same `hasCopy` and `copyTerm`. */
   copyRunEnd(from: number, to: number): number {
-    return sameUntil(this.#mergedInto, from, sameNumberUntil(this.#hasCopy, from, this.restored.sameUntil(from, to)))
+    return sameUntil(this.#copyTerms, from, sameNumberUntil(this.#hasCopy, from, to))
   }
 
   /** The term of a slot that must have one, such as a slot that is in sync or has a primary. */
@@ -185,7 +178,7 @@ export class SlotTable {
   }
 
   /**
-   * When the slot last got a term that the known owner had not passed on, in ms of the clock, or
+   * When the slot last got a term of another history, in ms of the clock, or
    * `-Infinity`. Earlier writes may be lost.
    */
   failedOverMs(slot: number): number {
@@ -200,69 +193,48 @@ export class SlotTable {
     return this.#inSync.size
   }
 
-  inSyncTerm(slot: number): Term | null {
-    return this.#inSyncTerm[slot] ?? null
-  }
-
-  /**
-   * True from the first received entry of the slot until its copy is deleted. An incomplete copy is
-   * better than none.
-   */
+  /** True from the first stream or entry of the slot until its copy is deleted. */
   hasCopy(slot: number): boolean {
     return this.#hasCopy[slot] === 1
   }
 
-  copyReceived(slot: number): void {
-    this.#hasCopy[slot] = 1
+  /** `null` without a copy, and for entries of unknown origin from damaged files. */
+  copyTerm(slot: number): Term | null {
+    return this.#copyTerms[slot] ?? null
   }
 
-  copyRestored(slot: number): void {
-    this.#hasCopy[slot] = 1
+  isCopyComplete(slot: number): boolean {
+    return this.completeCopies.has(slot)
+  }
+
+  copyRestored(slot: number, term: Term | null, isComplete: boolean): void {
+    this.#setCopy(slot, term, isComplete)
     this.restored.add(slot)
   }
 
-  /**
-   * Whether the copy may have entries that the owner of the slot lacks. For a restored copy,
-   * `core/checkpoints.ts` decides first.
-   */
-  needsMerge(slot: number): boolean {
-    if (this.restored.has(slot)) return false
-    const into = this.#mergedInto[slot] as MergedInto
-    return into !== 'any' && (into === 'none' || !sameProcess(into, this.term(slot)))
+  /** The copy belongs to `term` from now on. It stays as complete as it is. */
+  copyFollows(slot: number, term: Term): void {
+    this.#setCopy(slot, term, this.isCopyComplete(slot))
   }
 
-  markMerged(slot: number, into: MergedInto): void {
-    this.#mergedInto[slot] = into
+  /** The copy has lost entries, or has missed some. */
+  copyIncomplete(slot: number): void {
+    if (this.isCopyComplete(slot)) this.changedCopies.add(slot)
+    this.completeCopies.delete(slot)
+    this.markOutOfSync(slot)
   }
 
-  /**
-   * `from` transfers the slot to `to`, which has everything that `from` has. `isStreamed`: `from`
-   * was the last to stream this copy, so it also has the entries after a transfer that it reverts.
-   */
-  copyTransferred(slot: number, from: PeerIdentity, to: PeerIdentity, isStreamed: boolean): void {
-    const into = this.#mergedInto[slot] as MergedInto
-    if (typeof into === 'object' && (sameProcess(into, from) || (isStreamed && !this.needsMerge(slot))))
-      this.#mergedInto[slot] = to
-  }
-
-  /** The copy of the slot was deleted. */
   copyDeleted(slot: number): void {
+    this.#setCopy(slot, null, false)
     this.#hasCopy[slot] = 0
-    this.restored.delete(slot)
-    this.#mergedInto[slot] = 'any'
-    this.markIncomplete(slot)
-  }
-
-  /** The copy has lost entries, so it does not count as in sync even if its owner is dead. */
-  markIncomplete(slot: number): void {
-    this.#silentTerm[slot] = null
     this.markOutOfSync(slot)
   }
 
   /**
    * A member owns the slot under `term`. Returns true if this term replaces the known one.
    *
-   * The higher term wins, with one exception: if the known owner is gone, a later minority term
+   * Of two terms of one process, the later one wins: it has given up the other one. Otherwise the
+   * higher term wins, with one exception: if the known owner is gone, a later minority term
    * replaces its quorum term, so that the slot can be taken over. An earlier term never does. A
    * primary that receives such a term is deposed all the same, because the other members have
    * writes that it lacks.
@@ -272,15 +244,12 @@ export class SlotTable {
     const role = this.role(slot)
     if (known === term || !this.#prevails(term, known, role)) return false
     const wasInSync = this.isInSync(slot)
-    // The in-sync replicas may have crashed with the owner, and this may be the only copy.
-    const isOnlyCopy = this.hasCopy(slot) && known !== null && this.#events.isGone(known.name, known.generation)
-    if (isOnlyCopy && this.#mergedInto[slot] === 'any') this.#mergedInto[slot] = 'none'
     this.#setTerm(slot, term)
     if (role === Role.None) this.#updateInSync(slot)
     else {
       this.#inSyncTerm[slot] = null
       this.#changeRole(slot, 'adopt')
-      if (role !== Role.Candidate) this.#events.onDeposed(slot, term)
+      this.#events.onDeposed(slot, known as Term, term)
     }
     if (wasInSync) this.#publicationChanged(false)
     this.#routesChanged()
@@ -289,9 +258,8 @@ export class SlotTable {
 
   /** The copy has everything that was written under `term` and before. */
   markInSync(slot: number, term: Term): void {
-    this.#hasCopy[slot] = 1
-    this.restored.delete(slot)
-    if (sameTerm(this.inSyncTerm(slot), term)) return
+    if (sameTerm(this.#inSyncTerm[slot] ?? null, term)) return
+    this.#setCopy(slot, term, true)
     this.#inSyncTerm[slot] = term
     this.#updateInSync(slot)
     this.#publicationChanged(false)
@@ -304,37 +272,11 @@ export class SlotTable {
     this.#publicationChanged(false)
   }
 
-  /**
-   * The owner is thought to be alive but has been silent for too long, so the copy no longer counts
-   * as in sync. It does again if the owner turns out to be dead.
-   */
-  markSilent(slot: number): void {
-    this.#silentTerm[slot] = this.inSyncTerm(slot)
-    this.markOutOfSync(slot)
-  }
-
-  /** Whether the copy was in sync under the present term when its owner was last heard. */
-  wasInSync(slot: number): boolean {
-    const known = this.term(slot)
-    return known !== null && (this.isInSync(slot) || sameTerm(this.#silentTerm[slot] ?? null, known))
-  }
-
-  beginFailover(slot: number): void {
-    this.#changeRole(slot, 'beginFailover')
-  }
-
-  /** Ends the failover of the slot. */
-  cancelFailover(slot: number): void {
-    this.#changeRole(slot, 'cancelFailover')
-  }
-
   /** This member becomes primary under its own `term`, which must be the highest known. */
   take(slot: number, term: Term): void {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
-    this.#hasCopy[slot] = 1
-    this.restored.delete(slot)
-    this.#mergedInto[slot] = term
+    this.#setCopy(slot, term, true)
     this.#updateInSync(slot)
     if (this.#roles[slot] === Role.Primary) this.#primariesChanged()
     else this.#changeRole(slot, 'take')
@@ -344,14 +286,13 @@ export class SlotTable {
   beginMigration(slot: number, term: Term): void {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
+    this.#setCopy(slot, term, true)
     this.#changeRole(slot, 'beginMigration')
   }
 
   /** The new owner has confirmed the transfer. This member is a replica now. */
   endMigration(slot: number): void {
-    if (this.#roles[slot] !== Role.Migrating) return
-    this.#mergedInto[slot] = this.knownTerm(slot)
-    this.#changeRole(slot, 'endMigration')
+    if (this.#roles[slot] === Role.Migrating) this.#changeRole(slot, 'endMigration')
   }
 
   /** Returns a copy. */
@@ -375,18 +316,27 @@ export class SlotTable {
     if (known === null) return true
     const order = compareTerms(term, known)
     if (order === 0) return false
+    if (sameProcess(term, known)) return compareStamps(term, known) > 0
     const gone = this.#events.isGone(term.name, term.generation)
     if (gone === this.#events.isGone(known.name, known.generation)) return order > 0
-    const later = compareStamps(term, known) > 0
+    const later = compareAges(term, known) > 0
     return gone ? role === Role.Primary && order > 0 && later : order > 0 || later
+  }
+
+  #setCopy(slot: number, term: Term | null, isComplete: boolean): void {
+    this.#hasCopy[slot] = 1
+    this.#copyTerms[slot] = term
+    this.completeCopies.setRange(slot, slot + 1, isComplete)
+    this.restored.delete(slot)
+    this.changedCopies.add(slot)
   }
 
   #setTerm(slot: number, term: Term): void {
     const before = this.term(slot)
     this.#terms[slot] = term
-    if (before !== null && !sameTerm(before, term) && !sameProcess(before, term.from ?? null)) {
+    if (before !== null && !sameHistory(before, term)) {
       this.#failedOverMs[slot] = this.#events.nowMs()
-      this.#events.onFailover(slot, term)
+      this.#events.onHistoryChanged(slot, before, term)
     }
     if (before === null) this.unowned.delete(slot)
     else if (sameProcess(before, term)) return
@@ -427,7 +377,7 @@ export class SlotTable {
   /** Updates the derived sets after a change of one slot. */
   #updateInSync(slot: number): void {
     const term = this.term(slot)
-    if (term !== null && (this.#roles[slot] === Role.Primary || sameTerm(this.inSyncTerm(slot), term)))
+    if (term !== null && (this.#roles[slot] === Role.Primary || sameTerm(this.#inSyncTerm[slot] ?? null, term)))
       this.#inSync.add(slot)
     else this.#inSync.delete(slot)
   }

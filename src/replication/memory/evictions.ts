@@ -14,6 +14,7 @@ import { coalesced } from '../../lib/clock.ts'
 import { Entry } from '../../model/entry.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
+import { bytesOf } from '../core/slot-store.ts'
 import { DELETED_ENTRIES_PER_TURN, MAX_REQUESTED_SHARE } from '../options.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 
@@ -99,8 +100,7 @@ export class Evictions {
 
   /** Evicts about `bytes` from the slots, in the next turns. Replaces an earlier request. */
   request(slots: SlotSet, bytes: number, done: () => void = () => {}): void {
-    let heldBytes = 0
-    for (const slot of slots) heldBytes += this.#context.store.slotBytes(slot)
+    const heldBytes = bytesOf(this.#context.store, slots)
     this.#requests.set(slots, { bytes: Math.min(bytes, heldBytes * MAX_REQUESTED_SHARE), done })
     this.#continueSoon()
   }

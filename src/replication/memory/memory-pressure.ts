@@ -17,7 +17,7 @@ import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRun, type RunEnd } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
-import { Role } from '../core/slot-table.ts'
+import { bytesOf } from '../core/slot-store.ts'
 import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE, TICK_MS } from '../options.ts'
 import type { ReplicationReceiver } from '../stream/receiver.ts'
 import type { MemoryReport } from '../stream/replica-memory.ts'
@@ -25,7 +25,7 @@ import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { Evictions } from './evictions.ts'
 
 export class MemoryPressure {
-  /** Copies that were given up or not begun, and entries of merges that were refused. */
+  /** Copies that were given up or not begun. */
   refusedTotal = 0
   readonly #context: Context
   readonly #streams: SlotStreams
@@ -102,15 +102,10 @@ export class MemoryPressure {
     return false
   }
 
-  /**
-   * The copy of a slot does not fit. Keeps its entries if only this member may have them.
-   * `keepsStreamed`: see `SlotStreams.discard`.
-   */
+  /** The copy of a slot does not fit. `keepsStreamed`: see `SlotStreams.empty`. */
   giveUp(slot: number, keepsStreamed: boolean = false): void {
-    const { table } = this.#context
     this.#noteRefusal()
-    table.markIncomplete(slot)
-    if (table.role(slot) === Role.None && !table.needsMerge(slot)) this.#streams.discard(slot, keepsStreamed)
+    this.#streams.empty(slot, keepsStreamed)
     if (!keepsStreamed) this.#streams.last(slot)?.refuse(slot)
     this.#streams.decline(slot)
   }
@@ -171,7 +166,7 @@ export class MemoryPressure {
     const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
     let entries = 0
     for (const slot of filled.size > 0 ? filled : this.#yielding) {
-      if (!isShort() || discards.isAnyPending || entries > LARGE_SLOT_ENTRIES) break
+      if (!isShort() || discards.slots.size > 0 || entries > LARGE_SLOT_ENTRIES) break
       this.#filled.delete(slot)
       if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
       entries += 1 + store.slotEntries(slot)
@@ -183,43 +178,34 @@ export class MemoryPressure {
 
   /** Whether this member has the copy only because another one is absent or silent. */
   #isStandIn(slot: number): boolean {
-    const { self, table, view } = this.#context
+    const { self, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // A copy must stay if its primary is gone or leaving, or if it has entries to merge.
-    if (primary === undefined || !view().isAvailable(primary) || table.needsMerge(slot)) return false
+    // A copy must stay if its primary is gone or leaving.
+    if (primary === undefined || !view().isAvailable(primary)) return false
     return !view().isAssignedIfAllReturn(slot, self().name)
   }
 
   /** Sorts the slots by what can free their memory. */
   #measure(): void {
-    const { clock, store, table, view } = this.#context
+    const { clock, discards, store, table, view } = this.#context
     const streams = this.#streams
     this.#measuredMs = clock.now()
     const obsolete = new SlotSet()
     this.#yielding = new SlotSet()
     this.#evictable.clear()
-    const endOf: RunEnd = (from, to) => {
-      const end = streams.stale.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
-      return table.copyRunEnd(from, end)
-    }
+    const endOf: RunEnd = (from, to) =>
+      discards.slots.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
     // A store with much free memory needs no numbers.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRun(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)
       if (isStandIn) this.#yielding.addRange(from, to)
-      if (streams.of(from) !== null && (isStandIn || !streams.stale.has(from))) this.#evictable.addRange(from, to)
+      if (streams.of(from) !== null && (isStandIn || !discards.slots.has(from))) this.#evictable.addRange(from, to)
       else obsolete.addRange(from, to)
     })
     this.#evictable.addAll(store.ownSlots)
-    this.#obsoleteBytes = this.#bytesOf(obsolete.removeAll(table.inSyncSet()))
-    store.yieldingBytes = this.#bytesOf(this.#yielding)
-  }
-
-  #bytesOf(slots: SlotSet): number {
-    let bytes = 0
-    for (let slot = slots.next(0); slot < SLOT_COUNT; slot = slots.next(slot + 1))
-      bytes += this.#context.store.slotBytes(slot)
-    return bytes
+    this.#obsoleteBytes = bytesOf(store, obsolete.removeAll(table.inSyncSet()))
+    store.yieldingBytes = bytesOf(store, this.#yielding)
   }
 
   #noteRefusal(): void {

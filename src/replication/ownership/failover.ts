@@ -1,20 +1,23 @@
 /**
  * Failover: takes over slots whose owner is gone, or that never had one.
  *
- * 1. The candidate asks every live member for its term, copy and position, and waits until each one
- * has responded or is gone.
+ * 1. The candidate asks every live member for its term and its copy, and waits until each one has
+ * responded or is gone.
  *
- * 2. The member with the best copy takes over. An in-sync copy is better than one that was in sync
- * until its primary became silent, and that is better than an incomplete one. Then the further
- * position wins, then the preference order. The other candidates wait `YIELD_TO_BETTER_COPY_MS` and
- * ask again. A candidate that does not take its slots delays the next one by `TURN_MS`.
+ * 2. The member with the best copy takes over (`copy-choice.ts`), and begins a new history with
+ * that copy alone. Without any copy, the preference order decides, and the slot starts empty. The
+ * other candidates wait `YIELD_TO_BETTER_COPY_MS` and ask again. A candidate that does not take its
+ * slots delays the next one by `TURN_MS`.
  *
- * 3. Before the new primary executes requests, it fetches the entries that other copies have and it
- * lacks (`sync/failover-fetch.ts`).
+ * A slot without any term is taken only when every expected member has responded, or is known not
+ * to run. After `startWaitMs` the candidate continues without them, under a minority term.
  *
- * A slot without any term is taken only when every expected member has responded that it has none,
- * or is known not to run. After `startWaitMs` the candidate continues without the missing members,
- * under a minority term.
+ * A copy from a volume is used only if all expected members have responded, or if a majority has
+ * and the copy was kept up to date for as long as any of them ran.
+ *
+ * If entries may not be evicted and an absent member may have a better copy, the term is
+ * provisional. A member that returns with a copy that outranks it takes the slot from its live
+ * owner. With `partition=refuse`, the slot waits for that member instead.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -25,13 +28,13 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
-import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
-import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
+import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
+import { compareAges, compareTerms, sameHistory, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { CopyState, encodeSlotStatus, encodeTerms, type SlotStatus, type SlotStatuses } from '../core/messages.ts'
+import { type Copy, decodeSlotStatus, encodeSlotStatus, encodeTerms, type SlotStatuses } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
-import { querySlotStatus } from '../core/slot-query.ts'
-import { addToGroup, Role } from '../core/slot-table.ts'
+import { addToGroup } from '../core/slot-table.ts'
+import type { Volume } from '../core/volume.ts'
 import {
   CALL_TIMEOUT_MS,
   IDLE_TRANSFER_MS,
@@ -44,16 +47,14 @@ import {
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
-import type { FailoverFetch, FetchRequest } from '../sync/failover-fetch.ts'
-import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
+import { chooseCopies, type Offer, outranks, reaches } from './copy-choice.ts'
 import type { LostSlots } from './lost-slots.ts'
 import type { MajorityLease } from './majority-lease.ts'
 
 export interface FailoverParts {
   readonly replicas: Replicas
-  readonly streams: Pick<SlotStreams, 'of' | 'position' | 'release'>
-  readonly watermarks: Pick<PurgeWatermarks, 'beforeTakeover' | 'discardBelowWatermark'>
-  readonly failoverFetch: Pick<FailoverFetch, 'get' | 'isUnfinished'>
+  readonly streams: SlotStreams
+  readonly volume: Pick<Volume, 'seenMs'>
   readonly lostSlots: Pick<LostSlots, 'lost'>
   readonly lease: Pick<MajorityLease, 'hasQuorum'>
 }
@@ -63,23 +64,56 @@ interface Round {
   readonly startedMs: number
   readonly waiting: Set<string>
   readonly responses: Map<string, SlotStatuses>
-  /** By slot: the members that have responded with a copy. Filled when the round ends. */
-  readonly holders: Map<number, string[]>
+  /** By slot, filled when the round ends: the copies of the others, and their highest `seenMs`. */
+  readonly offers: Map<number, Offer[]>
+  readonly seenMs: Float64Array
   /** A live member did not respond. */
   silent: boolean
 }
+
+/** What is the same for all slots when a round ends. */
+interface Circumstances {
+  readonly quorum: 'most' | 'half' | 'few'
+  /** An expected member may be running and was not asked. */
+  readonly isAnyUnknown: boolean
+  /** An expected member has not responded, even if it is known to be stopped. */
+  readonly isAnyAbsent: boolean
+  /** A member that has not responded may have copies, in its memory or on its volume. */
+  readonly mayReturn: boolean
+  /** This member expects no other one, and has never had an entry. */
+  readonly isUnused: boolean
+}
+
+/** How this member takes a slot over. */
+interface Takeover {
+  /** The term that it replaces. */
+  readonly known: Term | null
+  /** `null`: the slot starts empty. */
+  readonly copy: Copy | null
+  readonly hasQuorum: boolean
+  readonly isProvisional: boolean
+  /** The copy lacks later writes. Those of its entries that may be evicted are not served. */
+  readonly isOutdated: boolean
+  /** Earlier entries of the slot may be missing. */
+  readonly isLost: boolean
+}
+
+/** Why a slot is not taken now: for members, for a majority, for a better copy here or absent. */
+type Wait = 'unknown' | 'few' | 'better' | 'absent'
 
 export class Failover {
   readonly #context: Context
   readonly #parts: FailoverParts
   /** By slot: since when it has had no owner, in ms of the clock. -1 while it has one. */
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
-  /** Slots without an owner. */
+  /** Slots without an owner, and slots whose owner this member's copy outranks. */
   #withoutOwner = new SlotSet()
   /** Those of them that have never had one, as far as this member knows. */
   #withoutTerm = new SlotSet()
   /** Those without an owner that need a failover now. */
   #unownedSlots = new SlotSet()
+  /** Slots that do not wait for an absent member, because an operator has said so. */
+  #forced = new SlotSet()
   #round: Round | null = null
   /** Since when this member has seen less than half of the members, in ms of the clock. */
   #fewSinceMs = Number.POSITIVE_INFINITY
@@ -93,13 +127,31 @@ export class Failover {
   #yieldingSinceMs: number | null = null
   #dirty = true
   failedOverTotal = 0
+  /**
+   * This member has started alone and empty, under minority terms, and has met nobody since. If it
+   * joins a cluster before its first write, the terms of that cluster win.
+   */
+  isUnused = false
+  /** Slots that wait for an absent member with a better copy, as of the last round. */
+  #waitingSlots = 0
 
   constructor(context: Context, parts: FailoverParts) {
     this.#context = context
     this.#parts = parts
+    const { table } = context
+    const { streams, volume } = parts
     context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
-      const slots = SlotSet.decode(new ByteReader(body))
-      respond?.(encodeSlotStatus(slots, (slot) => this.#status(slot)))
+      const reader = new ByteReader(body)
+      const [slots, orphaned] = [SlotSet.decode(reader), SlotSet.decode(reader)]
+      // As in Raft, a voter stops confirming the old primary's writes, which the candidate lacks.
+      for (const slot of orphaned) streams.of(slot)?.holdAcknowledgements()
+      respond?.(
+        encodeSlotStatus(slots, (slot) => ({
+          term: table.term(slot),
+          copy: streams.copyOf(slot),
+          seenMs: volume.seenMs(slot),
+        })),
+      )
     })
   }
 
@@ -112,6 +164,24 @@ export class Failover {
     return this.#unownedSlots.size
   }
 
+  /** Whether this member has a complete copy that outranks the term of the slot. */
+  hasBetterCopy(slot: number): boolean {
+    const { table } = this.#context
+    const term = table.term(slot)
+    if (term === null || (term.hasQuorum && !term.isProvisional && !table.restored.has(slot))) return false
+    const copy = this.#parts.streams.copyOf(slot)
+    if (copy?.isComplete !== true) return false
+    // A volume can have a term that has deposed the owner, who has not heard of it.
+    const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
+    return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
+  }
+
+  /** The slots without an owner stop waiting for absent members. Returns their number. */
+  force(): number {
+    this.#forced = this.#unownedSlots.copy()
+    return this.#forced.size
+  }
+
   tick(nowMs: number): void {
     const isFew = this.#context.view().quorum() === 'few'
     this.#fewSinceMs = isFew ? Math.min(nowMs, this.#fewSinceMs) : Number.POSITIVE_INFINITY
@@ -122,21 +192,11 @@ export class Failover {
       this.#ask(nowMs)
   }
 
-  close(): void {
-    this.#round = null
-  }
-
   /** Cancels all failovers in progress. They start again if they are still needed. */
   cancelAll(): void {
     this.#round = null
     this.#attempt++
     this.#dirty = true
-    const { table } = this.#context
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (table.role(slot) !== Role.Candidate) continue
-      this.#parts.replicas.release(slot)
-      table.cancelFailover(slot)
-    }
   }
 
   /**
@@ -144,57 +204,63 @@ export class Failover {
    * missing responses when all have responded or failed, or after `timeoutMs`.
    */
   query(slots: SlotSet, timeoutMs: number, done: (responses: readonly SlotStatuses[], missing: number) => void): void {
-    const { relayedCalls, self, view } = this.#context
+    const { self, view } = this.#context
     const responses: SlotStatuses[] = []
     const names = [...view().present()].map((member) => member.name).filter((name) => name !== self().name)
     let open = names.length
-    const finish = (): void => {
-      if (--open === 0) done(responses, names.length - responses.length)
-    }
     if (open === 0) done(responses, 0)
     for (const name of names) {
-      querySlotStatus(relayedCalls, name, slots, timeoutMs, (statuses) => {
+      this.#queryOne(name, slots, timeoutMs, (statuses) => {
         if (statuses !== null) responses.push(statuses)
-        finish()
+        if (--open === 0) done(responses, names.length - responses.length)
       })
     }
   }
 
-  /** The state of this member's own copy. */
-  #status(slot: number): SlotStatus {
-    const { checkpoints, hybrid, table, watermarks } = this.#context
-    const { streams } = this.#parts
-    const term = table.term(slot)
-    const watermark = watermarks.of(slot)
-    const role = table.role(slot)
-    if (role === Role.Primary || role === Role.Candidate)
-      return { term, copy: CopyState.Primary, position: hybrid.current(), watermark }
-    if (table.isInSync(slot))
-      return { term, copy: CopyState.InSync, position: streams.of(slot)?.position ?? table.knownTerm(slot), watermark }
-    if (table.wasInSync(slot)) return { term, copy: CopyState.Silent, position: streams.position(slot), watermark }
-    if (table.restored.has(slot))
-      return { term, copy: CopyState.Partial, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
-    return {
-      term,
-      copy: table.hasCopy(slot) ? CopyState.Partial : CopyState.None,
-      position: streams.position(slot),
-      watermark,
+  /** Makes this deposed primary the owner again, under a term above that of its successor. */
+  takeBack(slots: SlotSet): void {
+    const { hybrid, logger, self, table } = this.#context
+    for (const [known, some] of table.byTerm(slots)) {
+      const byOwn = new Map<Term, SlotSet>()
+      for (const slot of some) addToGroup(byOwn, table.copyTerm(slot) as Term, slot)
+      for (const [own, taken] of byOwn) {
+        const stamp = hybrid.nextAbove(known)
+        // The fork stays, so that the successor finds the writes that this copy lacks.
+        const history = { ...own.history, ...stamp, founder: self().name }
+        this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
+      }
     }
+    logger.info({ slots: slots.size }, 'took slots back: only this side of the partition has written to them')
+  }
+
+  #queryOne(name: string, slots: SlotSet, timeoutMs: number, done: (statuses: SlotStatuses | null) => void): void {
+    const writer = new ByteWriter(64)
+    slots.encode(writer)
+    this.#orphaned().retainAll(slots).encode(writer)
+    this.#context.relayedCalls.call(name, CallKind.SlotStatus, writer.toBuffer(), timeoutMs, (_failure, body) =>
+      done(body === null ? null : decodeSlotStatus(body)),
+    )
+  }
+
+  /** The slots whose owner is gone. */
+  #orphaned(): SlotSet {
+    const { members, table } = this.#context
+    const orphaned = new SlotSet()
+    for (const { name, generation, slots } of table.owners())
+      if (members.isGone(name, generation)) orphaned.addAll(slots)
+    return orphaned
   }
 
   #findUnowned(nowMs: number): void {
     this.#dirty = false
-    const { table, members, self } = this.#context
+    const { table, self } = this.#context
     const me = self()
-    const unowned = table.unowned.copy()
-    for (const { name, generation, slots } of table.owners())
-      if (members.isGone(name, generation)) unowned.addAll(slots)
-    const unownedSlots = new SlotSet()
-    for (const slot of unowned)
-      if (table.role(slot) === Role.None || table.role(slot) === Role.Migrating) unownedSlots.add(slot)
+    const unownedSlots = this.#orphaned().addAll(table.unowned).removeAll(table.primarySlots)
+    for (const slot of table.completeCopies.copy().removeAll(table.inSyncSet()))
+      if (this.hasBetterCopy(slot)) unownedSlots.add(slot)
     const without = unownedSlots.copy()
     // Slots that were transferred to this member, and that it did not accept.
-    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(unowned)) {
+    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(without)) {
       without.add(slot)
       this.#dirty = true
       const sinceMs = this.#unownedSinceMs[slot] as number
@@ -207,26 +273,28 @@ export class Failover {
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
     this.#withoutOwner = without
     this.#unownedSlots = unownedSlots
+    this.#forced.retainAll(unownedSlots)
   }
 
   #ask(nowMs: number): void {
     assert(this.#round === null, 'a round of failover began during another one')
-    // The turn that decides has enough to do.
+    // Prepared now, so that the turn that decides is shorter.
     this.#context.view().ring.prepare()
     this.#round = {
       slots: this.#unownedSlots,
       startedMs: nowMs,
       waiting: new Set(),
       responses: new Map(),
-      holders: new Map(),
+      offers: new Map(),
+      seenMs: new Float64Array(SLOT_COUNT),
       silent: false,
     }
     this.#advance(this.#round, nowMs)
   }
 
   #askOne(round: Round, name: string): void {
-    const { relayedCalls, clock } = this.#context
-    querySlotStatus(relayedCalls, name, round.slots, CALL_TIMEOUT_MS, (statuses) => {
+    const { clock } = this.#context
+    this.#queryOne(name, round.slots, CALL_TIMEOUT_MS, (statuses) => {
       if (this.#context.isFenced() || this.#round !== round || !round.waiting.has(name)) return
       if (statuses !== null) {
         round.responses.set(name, statuses)
@@ -255,244 +323,209 @@ export class Failover {
     }
     this.#round = null
     this.#notBeforeMs = nowMs + YIELD_TO_BETTER_COPY_MS
-    this.#decide(round, nowMs)
+    // Connections may have broken during the round.
+    if (this.#context.mayStartFailover()) this.#decide(round, nowMs)
   }
 
   #decide(round: Round, nowMs: number): void {
-    // Connections may have broken during the round.
-    if (!this.#context.mayStartFailover()) return
-    const { table, view, logger } = this.#context
-    const present = view()
+    const { logger, members, store, view } = this.#context
     const asked = [...round.slots]
     for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
-    const quorum = this.#parts.lease.hasQuorum() ? 'most' : present.quorum()
-    const unknownMembers = this.#context.members.unknown()
-    const quorumSlots = new SlotSet()
-    const minoritySlots = new SlotSet()
-    const waits = { unknown: 0, few: 0, better: 0 }
-    const yieldedMs = this.#yieldingSinceMs === null ? 0 : nowMs - this.#yieldingSinceMs
-    for (const slot of round.slots) {
-      if (!this.#unownedSlots.has(slot)) continue
-      const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
-      const unowned = table.term(slot) === null
-      if (unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs) waits.unknown++
-      else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS)
-        waits.few++
-      else if (this.#yieldsToBetterCopy(round, slot, Math.min(yieldedMs, waitedMs))) waits.better++
-      else if ((unowned ? unknownMembers.length > 0 : quorum !== 'most') || round.silent) minoritySlots.add(slot)
-      else quorumSlots.add(slot)
+    const circumstances: Circumstances = {
+      quorum: this.#parts.lease.hasQuorum() ? 'most' : view().quorum(),
+      isAnyUnknown: round.silent || members.unknown().length > 0,
+      isAnyAbsent: round.silent || members.isAnyAbsent(),
+      mayReturn: round.silent || this.#context.mayCopiesReturn(),
+      isUnused: members.isStandalone() && store.highestStamp.ms === 0,
+    }
+    this.isUnused = circumstances.isUnused
+    const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0 }
+    const takeovers = new Map<number, Takeover>()
+    for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
+      const decision = this.#decideSlot(slot, round, circumstances, nowMs)
+      if (typeof decision === 'string') waits[decision]++
+      else takeovers.set(slot, decision)
     }
     if (waits.better === 0) this.#yieldingSinceMs = null
     else this.#yieldingSinceMs ??= nowMs
-    if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknownMembers }, 'failover postponed')
-    for (const slots of this.#byCheckpoint(quorumSlots)) this.#takeOver(round, slots, true)
-    for (const slots of this.#byCheckpoint(minoritySlots)) this.#takeOver(round, slots, false)
+    if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknown: members.unknown() }, 'failover postponed')
+    if (waits.absent > 0 && this.#waitingSlots === 0) logger.warn({ slots: waits.absent }, WAITS_FOR_COPY)
+    this.#waitingSlots = waits.absent
+    if (takeovers.size === 0) return
+    const lost = [...takeovers.values()].filter(({ isLost }) => isLost).length
+    logger.info({ slots: takeovers.size, lost, quorum: circumstances.quorum === 'most' }, BECAME_PRIMARY)
+    this.#takeOver(takeovers, new Map())
   }
 
-  /** Takes the terms and watermarks of a response, and notes its copies. */
+  /** Takes the terms of a response, and notes its copies. */
   #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
-    const { calls, table, watermarks } = this.#context
+    const { calls, table } = this.#context
     // The response of every member of a new cluster.
-    if (
-      response.all.every(({ term, copy, watermark }) => term === null && copy === CopyState.None && watermark.ms === 0)
-    )
-      return
+    if (response.all.every(({ term, copy, seenMs }) => term === null && copy === null && seenMs === 0)) return
     const replaced = new Map<Term, SlotSet>()
-    for (let i = 0; i < asked.length; i++) {
-      const slot = asked[i] as number
+    for (const slot of asked) {
       const status = response.get(slot)
       if (status === undefined) continue
-      if (status.copy !== CopyState.None) round.holders.set(slot, [...(round.holders.get(slot) ?? []), name])
-      if (status.watermark.ms > 0) watermarks.raise(slot, status.watermark)
-      if (status.term === null || status.term === table.term(slot)) continue
-      table.adopt(slot, status.term)
-      const known = table.term(slot)
-      if (status.copy === CopyState.Primary && known !== null && compareTerms(known, status.term) > 0)
-        addToGroup(replaced, known, slot)
+      const { term, copy, seenMs } = status
+      if (copy !== null) round.offers.set(slot, [...(round.offers.get(slot) ?? []), { name, copy }])
+      round.seenMs[slot] = Math.max(round.seenMs[slot] as number, seenMs)
+      if (term === null || term === table.term(slot)) continue
+      table.adopt(slot, term)
+      const known = table.knownTerm(slot)
+      if (term.name === name && compareTerms(known, term) > 0) addToGroup(replaced, known, slot)
     }
     // The member does not know that it was deposed, and the member that deposed it is gone.
     if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
   }
 
-  /** One fetch has one stamp, and a restored copy must not fetch entries below its checkpoint. */
-  #byCheckpoint(slots: SlotSet): Iterable<SlotSet> {
-    const groups = new Map<number, SlotSet>()
-    for (const slot of slots) addToGroup(groups, this.#context.checkpoints.restoredMs(slot), slot)
-    return groups.values()
+  #decideSlot(slot: number, round: Round, circumstances: Circumstances, nowMs: number): Takeover | Wait {
+    const { members, partition, self, startWaitMs, store, table, view } = this.#context
+    const { quorum, isAnyUnknown, isAnyAbsent, mayReturn, isUnused } = circumstances
+    const { streams, volume } = this.#parts
+    const known = table.term(slot)
+    const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
+    if (known === null && isAnyUnknown && !round.silent && waitedMs < startWaitMs) return 'unknown'
+    if (known !== null && quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS)
+      return 'few'
+
+    const { name } = self()
+    const own = streams.copyOf(slot)
+    const all = [...(round.offers.get(slot) ?? []), ...(own === null ? [] : [{ name, copy: own }])]
+    const choice = chooseCopies(all, known, store.evictsAnyKey, (a, b) => this.#precedes(slot, a, b))
+    const seenMs = Math.max(round.seenMs[slot] as number, volume.seenMs(slot))
+    const isForced = this.#forced.has(slot)
+    const isProven = ({ copy }: Offer): boolean =>
+      !copy.isRestored || !isAnyAbsent || isForced || (quorum === 'most' && reaches(copy, seenMs))
+    const offers = choice.offers.filter(isProven)
+    const isUnproven = choice.offers[0] !== offers[0]
+    const isWhole = choice.isCurrent && offers[0]?.copy.isComplete === true && !isUnproven
+    const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
+
+    // A member that has stopped in order, or together with others, is probably about to return.
+    const expectsVolume = isUnproven || (store.log !== null && known !== null && view().isConfirmedGone(known.name))
+    if (!isWhole && expectsVolume && isAnyAbsent && !hasLiveOwner && !isForced && waitedMs < startWaitMs)
+      return 'unknown'
+    const mayLack = !store.evictsAnyKey && mayReturn && !isForced
+    if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenMs > 0))) return 'absent'
+
+    const rank = offers.findIndex((offer) => offer.name === name)
+    // The others take this member for the owner of a transferred slot, so none of them takes over.
+    if (!sameProcess(known, self())) {
+      if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
+      const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
+      const turns = Math.floor(yieldedMs / TURN_MS)
+      if (rank < 0 ? hasLiveOwner || this.#hasPredecessors(slot, round, offers, turns) : rank > turns) return 'better'
+    }
+    const copy = rank < 0 ? null : own
+    const isLost = rank !== 0 || !isWhole
+    return {
+      known,
+      copy,
+      hasQuorum: !isUnused && (known === null && seenMs === 0 ? !isAnyUnknown : quorum === 'most' && !round.silent),
+      isProvisional: mayLack && (isLost || copy?.term.isProvisional === true),
+      isOutdated: !choice.isCurrent,
+      isLost: isLost && seenMs > 0,
+    }
   }
 
-  #isOurs(term: Term | null): boolean {
-    return sameProcess(term, this.#context.self())
+  #precedes(slot: number, a: string, b: string): boolean {
+    const view = this.#context.view()
+    return view.isAvailable(a) === view.isAvailable(b) ? view.ring.precedes(slot, a, b) : view.isAvailable(a)
+  }
+
+  /** Whether more than `turns` candidates come before this member, which has no usable copy. */
+  #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], turns: number): boolean {
+    const { self, view } = this.#context
+    const { ring } = view()
+    const isBefore = (name: string): boolean =>
+      round.responses.has(name) && this.#precedes(slot, name, self().name) && offers.every((one) => one.name !== name)
+    let count = offers.length
+    for (let rank = 0; rank < ring.names.length && count <= turns; rank++) {
+      const name = ring.at(slot, rank)
+      if (name === self().name && view().isAvailable(name)) break
+      if (isBefore(name)) count++
+    }
+    return count > turns
   }
 
   /**
-   * Whether another candidate should take the slot. Members that take this one for the owner never
-   * do, even with a better copy. This member then takes the slot and fetches their entries.
+   * Takes `MAX_TAKEN_SLOTS` in each turn. Slots with equal takeovers share a term, which `terms`
+   * remembers for the later turns.
    */
-  #yieldsToBetterCopy(round: Round, slot: number, yieldedMs: number): boolean {
-    if (this.#isOurs(this.#context.table.term(slot))) return false
-    const self = this.#context.self().name
-    const own = this.#status(slot)
-    let best = { name: self, status: own }
-    let better = 0
-    for (const name of this.#rivals(round, slot, Math.floor(yieldedMs / TURN_MS) + 1)) {
-      const status = round.responses.get(name)?.get(slot)
-      if (status === undefined) continue
-      if (this.#isBetter(slot, name, status, self, own)) better++
-      if (this.#isBetter(slot, name, status, best.name, best.status)) best = { name, status }
-    }
-    return better > 0 && !this.#isOurs(best.status.term) && yieldedMs < TURN_MS * better
-  }
-
-  /**
-   * Members that include the `count` best candidates. Among those without a copy, only availability
-   * and the preference order decide, so the first ones are enough.
-   */
-  #rivals(round: Round, slot: number, count: number): readonly string[] {
-    const view = this.#context.view()
-    const rivals = round.holders.get(slot)?.slice() ?? []
-    for (let rank = 0; rank < view.ring.names.length && rivals.length < count; rank++) {
-      const name = view.ring.at(slot, rank)
-      if (view.isAvailable(name) && !rivals.includes(name) && round.responses.get(name)?.get(slot) !== undefined)
-        rivals.push(name)
-    }
-    return rivals.length < count ? [...round.responses.keys()] : rivals
-  }
-
-  #isBetter(slot: number, name: string, status: SlotStatus, bestName: string, best: SlotStatus): boolean {
-    const known = this.#context.table.term(slot)
-    const rank = rankOf(status, known)
-    const bestRank = rankOf(best, known)
-    if (rank !== bestRank) return rank > bestRank
-    const further = rank === CopyState.None ? 0 : compareStamps(status.position, best.position)
-    if (further !== 0) return further > 0
-    const view = this.#context.view()
-    const available = view.isAvailable(name)
-    if (available !== view.isAvailable(bestName)) return available
-    return view.ring.precedes(slot, name, bestName)
-  }
-
-  #takeOver(round: Round, slots: SlotSet, hasQuorum: boolean): void {
-    const { table, view, logger } = this.#context
-    const failoverFetch = new Map<string, FetchRequest>()
-    const lost = new SlotSet()
-    for (const slot of slots) {
-      const mine = this.#status(slot)
-      const isInSync = rankOf(mine, table.term(slot)) >= CopyState.InSync
-      let anyInSync = isInSync || table.wasInSync(slot)
-      let trustsSenders = !this.#parts.failoverFetch.isUnfinished(slot)
-      for (const name of round.holders.get(slot) ?? []) {
-        const theirs = round.responses.get(name)?.get(slot) as SlotStatus
-        anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.Silent
-        trustsSenders &&= sameTerm(theirs.term, table.term(slot))
-        if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
-        const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP
-        const fetch = failoverFetch.get(name)
-        if (fetch === undefined) failoverFetch.set(name, { slots: SlotSet.of([slot]), since })
-        else {
-          fetch.slots.add(slot)
-          if (compareStamps(since, fetch.since) < 0) fetch.since = since
+  #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
+    const { clock, discards, hybrid, store, table, view } = this.#context
+    const { lostSlots, streams } = this.#parts
+    const groups = new Map<Term, SlotSet>()
+    let count = 0
+    for (const [slot, takeover] of takeovers) {
+      const { known, copy, isLost } = takeover
+      if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) takeovers.delete(slot)
+      else if (count < MAX_TAKEN_SLOTS) {
+        // The only member of a cluster keeps what it has loaded from damaged files.
+        const keeps = copy !== null || (view().size === 1 && !this.#context.members.isAnyAbsent() && known === null)
+        if (!keeps && table.hasCopy(slot)) streams.discard(slot)
+        if (takeover.isOutdated) {
+          discards.begin(slot, { selects: (entry) => store.isEvictable(entry) })
+          takeovers.set(slot, { ...takeover, isOutdated: false })
         }
+        if (discards.slots.has(slot)) continue
+        count++
+        takeovers.delete(slot)
+        const term = this.#termFor(takeover, terms)
+        if (isLost) lostSlots.lost(slot, Math.max(term.ms, hybrid.stampMs()))
+        addToGroup(groups, term, slot)
       }
-      // Copies of the last term know which of their entries below the watermark are current. A
-      // discard after the fetch would remove these too.
-      if (trustsSenders) this.#parts.watermarks.discardBelowWatermark(slot)
-      if (!anyInSync && table.term(slot) !== null) lost.add(slot)
     }
-    for (const slot of slots) table.beginFailover(slot)
+    for (const [term, slots] of groups) this.#take(slots, term)
     const attempt = this.#attempt
-    const quorum = view().quorum()
-    const unlogged = new SlotSet()
-    const take = (ready: SlotSet): void => {
-      const isCurrent = !this.#context.isFenced() && attempt === this.#attempt
-      // The majority may have been lost during the fetch, or a member with a copy may be back.
-      const mayTake = isCurrent && view().quorum() === quorum && this.#hasAskedAll(round)
-      if (mayTake) unlogged.addAll(this.#take(round, ready, lost, hasQuorum, take))
-      else if (isCurrent) this.cancelAll()
-      if (unlogged.size === 0 || (mayTake && ready.size > MAX_TAKEN_SLOTS)) return
-      logger.info(
-        { slots: unlogged.size, lost: unlogged.copy().retainAll(lost).size, quorum: hasQuorum },
-        'became primary of slots that had none',
-      )
-      unlogged.clear()
-    }
-    this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
-      // For all at once: writes to the first slots may evict entries, and raise these watermarks.
-      for (const slot of ready)
-        if (table.role(slot) === Role.Candidate) this.#parts.watermarks.discardBelowWatermark(slot)
-      take(ready)
+    if (takeovers.size === 0) return
+    clock.after(count === 0 ? RETRY_MS : 0, () => {
+      if (this.#context.isFenced() || attempt !== this.#attempt) return
+      this.#findUnowned(clock.now())
+      this.#takeOver(takeovers, terms)
     })
   }
 
-  /**
-   * A copy stays in sync through a transfer, also if the new owner chooses other replicas, and a
-   * silent one gets a substitute. Their writes have been fetched, unless a member did not respond.
-   */
-  #mayLackWrites({ silent }: Round, slot: number): boolean {
-    const { members, table } = this.#context
-    if (!table.wasInSync(slot)) return true
-    const owner = table.knownTerm(slot)
-    if ((table.isInSync(slot) && this.#parts.streams.of(slot) !== null) || this.#isOurs(owner)) return false
-    return silent || members.unreachable().some((name) => name !== owner.name)
+  #termFor({ known, copy, hasQuorum, isProvisional }: Takeover, terms: Map<string, Term>): Term {
+    const { hybrid, self } = this.#context
+    const source = copy && { name: copy.term.name, generation: copy.term.generation }
+    const [fork, baseMs] = [copy?.position, baseMsOf(copy, isProvisional)]
+    const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
+    const id = `${hasQuorum} ${isProvisional} ${source?.name} ${source?.generation} ${fork?.ms} ${fork?.counter} ${baseMs}`
+    const earlier = terms.get(id)
+    if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
+    const stamp = hybrid.nextAbove(floor)
+    const history = { ...stamp, founder: self().name, source, fork: fork ?? stamp, baseMs: baseMs ?? stamp.ms }
+    const term = { ...stamp, ...self(), hasQuorum, isProvisional, history }
+    terms.set(id, term)
+    return term
   }
 
-  #hasAskedAll({ responses, waiting }: Round): boolean {
-    const { self, view } = this.#context
-    return [...view().present()].every(({ name }) => name === self().name || responses.has(name) || waiting.has(name))
-  }
-
-  /**
-   * Returns the slots that were taken. Calls `again` later with the slots beyond one turn, and with
-   * those that discard entries.
-   */
-  #take(round: Round, ready: SlotSet, lost: SlotSet, hasQuorum: boolean, again: (slots: SlotSet) => void): SlotSet {
-    const { clock, discards, table, hybrid, members, self } = this.#context
-    const slots = ready.first(MAX_TAKEN_SLOTS)
-    if (slots.size < ready.size) clock.after(0, () => again(ready.copy().removeAll(slots)))
-    let floor: Stamp = ZERO_STAMP
-    const taken = new SlotSet()
-    const lostOfThese = new SlotSet()
-    for (const slot of slots) {
-      if (table.role(slot) !== Role.Candidate) continue
-      const known = table.term(slot)
-      // The old owner returned while the entries were fetched.
-      if (known !== null && !this.#isOurs(known) && !members.isGone(known.name, known.generation)) {
-        table.cancelFailover(slot)
-        // Nothing has kept the copy up to date meanwhile.
-        table.markOutOfSync(slot)
-        continue
+  #take(slots: SlotSet, term: Term): void {
+    const { table } = this.#context
+    const { replicas, streams } = this.#parts
+    table.batch(() => {
+      for (const slot of slots) {
+        // A slot that was migrating still has replicas under its old term. They follow the new one.
+        replicas.release(slot)
+        streams.end(slot)
+        table.take(slot, term)
       }
-      this.#parts.watermarks.beforeTakeover(slot)
-      if (discards.isPending(slot)) {
-        clock.after(RETRY_MS, () => again(SlotSet.of([slot])))
-        continue
-      }
-      taken.add(slot)
-      if (lost.has(slot)) lostOfThese.add(slot)
-      if (known !== null && compareStamps(known, floor) > 0) floor = known
-    }
-    if (taken.size === 0) return taken
-    this.#parts.lostSlots.lost(lostOfThese, hybrid.stampMs())
-    this.#context.checkpoints.beforeTakeover([...taken].filter((slot) => this.#mayLackWrites(round, slot)))
-    const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
-    for (const slot of taken) {
-      // A slot that was migrating still has replicas under its old term. They have to follow the
-      // new one.
-      this.#parts.replicas.release(slot)
-      this.#parts.streams.release(slot)
-      table.take(slot, term)
-    }
-    this.failedOverTotal += taken.size
+    })
+    this.failedOverTotal += slots.size
     // Now, because the requests that have waited are executed at the end of this turn.
-    this.#parts.replicas.ownershipTaken(term, taken)
-    return taken
+    replicas.ownershipTaken(term, slots)
   }
 }
 
-/** A copy that is in sync under an older term counts as incomplete. */
-function rankOf(status: SlotStatus, known: Term | null): number {
-  const wasInSync = status.copy === CopyState.InSync || status.copy === CopyState.Silent
-  if (wasInSync && !sameTerm(status.term, known)) return CopyState.Partial
-  return Math.min(status.copy, CopyState.Primary)
+const BECAME_PRIMARY = 'became primary of slots that had none'
+const WAITS_FOR_COPY =
+  'slots wait for an absent member that may have their entries: start it, or end the wait with CLUSTER FAILOVER TAKEOVER'
+
+/** See `History.baseMs`. `null`: the history begins empty, with its term. */
+function baseMsOf(copy: Copy | null, isProvisional: boolean): number | null {
+  if (!isProvisional) return copy?.position.ms ?? null
+  if (copy?.isComplete !== true) return 0
+  return copy.term.isProvisional ? copy.term.history.baseMs : copy.position.ms
 }

@@ -130,11 +130,9 @@ export class Fence {
 
   #raise(nowMs: number, awayMs: number, fields: object, message: string): void {
     this.#failover.cancelAll()
-    const { checkpoints, clock, logger, table } = this.#context
+    const { clock, logger, table } = this.#context
     const slots = table.primarySet()
     if (slots.size === 0) return
-    // The members that know of a new owner may end before they respond.
-    checkpoints.holdAll()
     const fenceMs = awayMs >= LONG_PAUSE_MS ? LONG_FENCE_MS : FENCE_MS
     const untilMs = nowMs + fenceMs
     this.#untilMs = untilMs

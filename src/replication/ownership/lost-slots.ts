@@ -1,54 +1,28 @@
 /**
- * Lost slots: slots that this member took in a failover while no in-sync copy could be reached.
- *
- * The last owner of a lost slot may only have been unreachable. If the same process is back, its
- * copy is back too, and its slots count as found.
+ * Lost slots: slots that this member has taken over without a complete copy. They count as found
+ * if another history replaces the new one while this member is still its primary.
  */
-import type { SlotSet } from '../../model/slot-set.ts'
-import type { Context } from '../core/context.ts'
-import type { PeerIdentity } from '../core/peers.ts'
-import { MAX_LOST_OWNERS } from '../options.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 
 export class LostSlots {
   lostTotal = 0
   foundTotal = 0
-  readonly #context: Pick<Context, 'logger' | 'table'>
-  /** When each slot was lost, by last owner, oldest owner first. */
-  readonly #byOwner = new Map<string, Map<number, number>>()
+  readonly #lostMs = new Float64Array(SLOT_COUNT)
 
-  constructor(context: Pick<Context, 'logger' | 'table'>) {
-    this.#context = context
-  }
-
-  /** Must be called while the slot table still has the terms of the last owners. */
-  lost(slots: SlotSet, nowMs: number): void {
-    for (const slot of slots) {
-      const owner = this.#context.table.term(slot)
-      if (owner === null) continue
-      this.lostTotal++
-      const id = idOf(owner)
-      this.#byOwner.set(id, (this.#byOwner.get(id) ?? new Map<number, number>()).set(slot, nowMs))
-      if (this.#byOwner.size > MAX_LOST_OWNERS) this.#byOwner.delete(this.#byOwner.keys().next().value as string)
-    }
+  lost(slot: number, nowMs: number): void {
+    this.lostTotal++
+    this.#lostMs[slot] = nowMs
   }
 
   /** When the slot was last lost, in ms since 1970. 0 if it was not, or was found again. */
   lostMs(slot: number): number {
-    let latest = 0
-    for (const slots of this.#byOwner.values()) latest = Math.max(latest, slots.get(slot) ?? 0)
-    return latest
+    return this.#lostMs[slot] as number
   }
 
-  /** A member is alive. */
-  memberPresent(peer: PeerIdentity): void {
-    const slots = this.#byOwner.get(idOf(peer))?.size
-    if (slots === undefined) return
-    this.#byOwner.delete(idOf(peer))
-    this.foundTotal += slots
-    this.#context.logger.info({ member: peer.name, slots }, 'lost slots recovered: their last primary is back')
+  /** This member was deposed as the primary of a history that began at `beganMs`, since 1970. */
+  onDeposed(slot: number, beganMs: number): void {
+    if (this.lostMs(slot) < beganMs) return
+    this.foundTotal++
+    this.#lostMs[slot] = 0
   }
-}
-
-function idOf({ name, generation }: PeerIdentity): string {
-  return `${name} ${generation}`
 }

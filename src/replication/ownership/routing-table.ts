@@ -11,6 +11,7 @@ import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rul
 import { filterRuns } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
+import type { Conflicts } from '../conflicts/conflicts.ts'
 import type { Context } from '../core/context.ts'
 import { decodeTable, encodeTable } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
@@ -29,6 +30,7 @@ export interface PeerRoutes {
 export class RoutingTableBroadcast {
   readonly #context: Context
   readonly #transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>
+  readonly #conflicts: Pick<Conflicts, 'onLateRule'>
   readonly #peers = new Map<string, PeerRoutes>()
   /** By member: the version that gossip has announced, until it is known. */
   readonly #announced = new Map<string, { readonly peer: PeerIdentity; readonly version: number }>()
@@ -38,7 +40,12 @@ export class RoutingTableBroadcast {
   #dueNow = false
   readonly #publishLater: () => void
 
-  constructor(context: Context, transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>) {
+  constructor(
+    context: Context,
+    transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>,
+    conflicts: Pick<Conflicts, 'onLateRule'>,
+  ) {
+    this.#conflicts = conflicts
     this.#context = context
     this.#transfer = transfer
     this.#publishLater = coalesced(context.clock, PUBLISH_MS, () => this.#publish())
@@ -69,12 +76,12 @@ export class RoutingTableBroadcast {
       if (this.#closed || announced === undefined) return
       const { peer, version } = announced
       if (this.#has(peer, version) || !view().isPresent(name, peer.generation)) this.#announced.delete(name)
-      else this.fetch(peer, (isRead) => this.#fetchAfter(isRead ? TABLE_FETCH_AFTER_MS : TABLE_RETRY_MS, name))
+      else this.#fetch(peer, (isRead) => this.#fetchAfter(isRead ? TABLE_FETCH_AFTER_MS : TABLE_RETRY_MS, name))
     })
   }
 
   /** Fetches the table of a member. Calls `done` once, with true if a valid table was received. */
-  fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
+  #fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
     this.#context.relayedCalls.call(
       peer.name,
       CallKind.RoutingTableRequest,
@@ -105,11 +112,13 @@ export class RoutingTableBroadcast {
 
   /**
    * Applies an invalidation rule here, and later on the other members. A known rule has no effect.
+   * `isRequest`: a client waits for it.
    */
-  invalidate(rule: InvalidationRule): void {
+  invalidate(rule: InvalidationRule, isRequest: boolean = false): void {
     const { changes, hybrid, store } = this.#context
     if (!store.invalidate(rule, hybrid.physicalMs())) return
     hybrid.observe(rule)
+    this.#conflicts.onLateRule(rule, isRequest)
     changes.reportInvalidation(rule)
     // Members forget older rules, and must not get them again from each other.
     if (rule.scope === 'database') this.changed(true)

@@ -3,7 +3,7 @@
  * requests wait for one round trip.
  *
  * 1. The primary offers slots. The target responds with a new number and the slots that
- * it has in sync, with nothing to merge.
+ * it has in sync.
  *
  * 2. The primary stops executing requests for a batch of these slots, and writes a transfer record
  * with a new term into the streams of all replicas, after the last write.
@@ -26,10 +26,10 @@
 import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
-import { filterRuns, forEachRun, type RunEnd } from '../../model/slot-runs.ts'
+import { forEachRun } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
-import { sameTerm, type Term } from '../../placement/index.ts'
+import { compareRanks, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
@@ -72,7 +72,7 @@ interface Request {
 export class OwnershipTransfer {
   readonly #context: Context
   readonly #replicas: Replicas
-  readonly #streams: Pick<SlotStreams, 'transferred'>
+  readonly #streams: Pick<SlotStreams, 'transferred' | 'end'>
   /** Targets with a pending offer. */
   readonly #offered = new Set<string>()
   /** By target, oldest first: offers that wait for their turn. */
@@ -91,7 +91,7 @@ export class OwnershipTransfer {
   /** The longest time for which requests of a batch waited, in ms. */
   longestPauseMs = 0
 
-  constructor(context: Context, replicas: Replicas, streams: Pick<SlotStreams, 'transferred'>) {
+  constructor(context: Context, replicas: Replicas, streams: Pick<SlotStreams, 'transferred' | 'end'>) {
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
@@ -188,13 +188,13 @@ export class OwnershipTransfer {
 
   /**
    * Moves slots of this member to a new term of its own, together with their replicas. Used after a
-   * failed transfer to `from`, and to replace a minority term.
+   * failed transfer to `from`, and to raise their rank. `like` gives the rank and the history.
    */
-  takeNewTerm(slots: SlotSet, hasQuorum: boolean, from: PeerIdentity = this.#context.self()): void {
+  takeNewTerm(slots: SlotSet, like: Term, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
     for (const slot of slots) assert(table.holds(slot), 'a new term for a slot of another member')
     const self = this.#context.self()
-    const term: Term = { ...this.#stampAbove(slots), ...self, hasQuorum, from }
+    const term: Term = { ...like, ...this.#stampAbove(slots), ...self, from }
     this.#replicas.writeTransfer(0, term, slots)
     table.batch(() => {
       for (const slot of slots) table.take(slot, term)
@@ -261,32 +261,35 @@ export class OwnershipTransfer {
   }
 
   #transfer(target: PeerIdentity, number: number, accepted: SlotSet, earlier: Term | null): void {
-    const { clock, table, logger, view } = this.#context
+    const { clock, discards, hybrid, table, logger, view } = this.#context
     const nowMs = clock.now()
     if (!view().isPresent(target.name, target.generation) || !view().isAvailable(target.name)) return
     const sender = this.#replicas.sender(target)
-    const rest = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots)
+    const rest = table.primarySet().retainAll(accepted).removeAll(table.lockedSlots).removeAll(discards.slots)
     const slots = new SlotSet()
     const batchSlots = this.#isPaced ? TRANSFER_BATCH_SLOTS : HURRIED_BATCH_SLOTS
     const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
-    // The new term keeps the kind of the old one: a minority term must not become a quorum term.
-    // Slots with another kind are sent in a batch of their own.
-    let hasQuorum: boolean | undefined
+    // The new term keeps the rank and the history, so slots that differ need batches of their own.
+    const isAlike = (a: Term, b: Term): boolean => compareRanks(a, b) === 0 && sameHistory(a, b)
+    let like: Term | undefined
     for (const slot of rest) {
       if (slots.size === most) break
       if (sender?.inSync(slot, nowMs) !== true) continue
-      hasQuorum ??= table.knownTerm(slot).hasQuorum
-      if (table.knownTerm(slot).hasQuorum === hasQuorum) slots.add(slot)
+      like ??= table.knownTerm(slot)
+      if (isAlike(table.knownTerm(slot), like)) slots.add(slot)
     }
-    if (hasQuorum === undefined) return
+    if (like === undefined) return
     rest.removeAll(slots)
     const fits =
-      earlier?.hasQuorum === hasQuorum &&
+      earlier !== null &&
+      isAlike(earlier, like) &&
       sameProcess(earlier, target) &&
       compareStamps(earlier, this.#highest(slots)) > 0
     const term: Term = fits
       ? earlier
-      : { ...this.#stampAbove(rest.copy().addAll(slots)), ...target, hasQuorum, from: this.#context.self() }
+      : { ...like, ...this.#stampAbove(rest.copy().addAll(slots)), ...target, from: this.#context.self() }
+    const position = hybrid.next()
+    for (const slot of slots) this.#streams.end(slot, position)
     table.batch(() => {
       for (const slot of slots) table.beginMigration(slot, term)
     })
@@ -333,7 +336,7 @@ export class OwnershipTransfer {
       if (slots.size === 0) return
       this.revertedTotal += slots.size
       logger.warn({ target: transfer.target.name, slots: slots.size }, 'transfer failed: this member is primary again')
-      this.takeNewTerm(slots, transfer.term.hasQuorum, transfer.target)
+      this.takeNewTerm(slots, transfer.term, transfer.target)
     })
   }
 
@@ -343,9 +346,6 @@ export class OwnershipTransfer {
     if (!this.#context.leaving()) {
       const theirs = table.ownedBy(from.name, from.generation)
       accepted.addAll(table.inSyncSet().retainAll(slots).retainAll(theirs).removeAll(table.activeSlots))
-      // The replicas stay in sync through a transfer, so they must have all entries of this copy.
-      const endOf: RunEnd = (first, to) => table.copyRunEnd(first, table.termRunEnd(first, to))
-      accepted.removeAll(filterRuns(accepted, endOf, (slot) => table.needsMerge(slot)))
     }
     this.#expireOffers(clock.now())
     const number = this.#nextNumber++

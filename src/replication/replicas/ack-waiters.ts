@@ -4,6 +4,9 @@
  *
  * A replica that is leaving may end at any moment. No write is accepted on its account, but it
  * confirms those that were accepted earlier if there is no other replica.
+ *
+ * A complete copy takes over before a partial one. So while a replica is in sync and responds, a
+ * write is not acknowledged without it.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { SlotTable } from '../core/slot-table.ts'
@@ -35,10 +38,12 @@ export class AckWaiters {
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
     const staying = this.#replicas.of(slot).filter(({ isLeaving }) => !isLeaving)
-    const replicas = staying.length > 0 ? staying : this.#replicas.of(slot)
+    const counted = staying.length > 0 ? staying : this.#replicas.of(slot)
+    const complete = this.#replicas.of(slot).filter((one) => one.state(slot) === ReplicaState.InSync && !one.isSilent)
+    const open = new Set([...counted, ...complete])
+    const held = new Set<ReplicationSender>()
     const cancels: (() => void)[] = []
-    let open = replicas.length
-    let held = 0
+    let isVoid = false
     let over = false
     const finish = (confirmed: boolean): void => {
       if (over) return
@@ -48,16 +53,18 @@ export class AckWaiters {
       done(confirmed)
     }
     const timer = this.#clock.after(timeoutMs, () => finish(false))
-    if (open === 0) finish(false)
-    for (const sender of replicas) {
+    if (open.size === 0) finish(false)
+    for (const sender of [...open]) {
       const cancel = sender.onAcknowledged(slot, (arrival) => {
-        open--
-        if (arrival === 'held') held++
-        // A live replica that lost its place in the stream lacks the write, so not all replicas can
-        // have it.
-        if (all && arrival === 'void') finish(false)
-        else if (held > 0 && (!all || open === 0)) finish(true)
-        else if (open === 0) finish(false)
+        open.delete(sender)
+        if (arrival === 'held') held.add(sender)
+        // The replica is alive and lacks the write. It may have become the primary.
+        isVoid ||= arrival === 'void' && (all || complete.includes(sender))
+        const isInComplete =
+          complete.some((one) => held.has(one)) || (!isVoid && !complete.some((one) => open.has(one)))
+        const isEnough = all ? !isVoid && open.size === 0 : isInComplete
+        if (isEnough && counted.some((one) => held.has(one))) finish(true)
+        else if (open.size === 0 || (all && isVoid)) finish(false)
       })
       if (over) cancel()
       else cancels.push(cancel)

@@ -82,7 +82,7 @@ export class AssignmentCache {
     return assignment
   }
 
-  /** The last choice for a substitute. A failover fetches its writes as long as it runs. */
+  /** The last choice for a substitute. It confirms writes as long as it runs. */
   #leaving(view: ClusterView, cutOff: ReadonlySet<string>): string[] {
     return [...this.#senders.keys()].filter((name) => view.isLeaving(name) && !cutOff.has(name)).slice(0, 1)
   }

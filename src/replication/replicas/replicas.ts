@@ -8,9 +8,8 @@
  * snapshot of the slots that differ, and an in-sync frame after it.
  *
  * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
- * replicas and get the writes that it has missed (`missed-writes.ts`). After
- * `UNREACHABLE_AFTER_MS`, or if its backlog was dropped, they are assigned its slots. Only the
- * primary decides this.
+ * replicas, which get only new writes. After `UNREACHABLE_AFTER_MS`, or if its backlog was dropped,
+ * they are assigned its slots. Only the primary decides this.
  */
 
 import assert from 'node:assert/strict'
@@ -35,14 +34,13 @@ import {
   QUIET_TICK_MS,
   REFOLLOW_MS,
   SILENT_MS,
+  TRANSFER_SYNC_MS,
   UNREACHABLE_AFTER_MS,
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
 import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
-import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
-import { MissedWrites } from './missed-writes.ts'
-import { Snapshots } from './snapshots.ts'
+import { Snapshots, type SnapshotTotals } from './snapshots.ts'
 
 const NOBODY: readonly ReplicationSender[] = []
 
@@ -50,10 +48,8 @@ export class Replicas {
   readonly #context: Context
   readonly #senders = new Map<string, ReplicationSender>()
   readonly #assignments: AssignmentCache
-  readonly #missedWrites: MissedWrites
   readonly #evictions: Evictions
   readonly #snapshots = new Map<ReplicationSender, Snapshots>()
-  readonly #snapshotSenders = new Map<string, SnapshotSender>()
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
   /**
@@ -72,7 +68,6 @@ export class Replicas {
     this.#context = context
     this.#evictions = evictions
     this.#assignments = new AssignmentCache(context, this.#senders)
-    this.#missedWrites = new MissedWrites(context.store, this)
   }
 
   markDirty(): void {
@@ -108,27 +103,16 @@ export class Replicas {
 
   /** Whether `tick` has work to do, or a replica is late and may soon count as silent. */
   isChanging(nowMs: number): boolean {
-    if (this.#dirty || this.#missedWrites.isPending) return true
+    if (this.#dirty) return true
     for (const sender of this.#senders.values())
       if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_TICK_MS) return true
     return false
   }
 
-  /** Whether every live member has sent something within the last `withinMs`. */
-  allHeardFrom(nowMs: number, withinMs: number = SILENT_MS): boolean {
-    for (const sender of this.#senders.values()) if (sender.silentMs(nowMs) > withinMs) return false
-    return true
-  }
-
-  snapshotSender(peer: PeerIdentity): SnapshotSender | undefined {
-    const snapshots = this.#snapshotSenders.get(peer.name)
-    return snapshots?.peer.generation === peer.generation ? snapshots : undefined
-  }
-
   memberPresent(peer: PeerIdentity): void {
     if (this.sender(peer) !== undefined) return
     this.memberGone(peer.name)
-    const { clock, discards, hybrid, store } = this.#context
+    const { clock, hybrid, store } = this.#context
     const sender = new ReplicationSender(peer, clock, hybrid, store.unit, {
       nextEpoch: () => ++this.#epochs,
       reset: () => this.markDirty(),
@@ -140,7 +124,6 @@ export class Replicas {
     })
     this.#senders.set(peer.name, sender)
     this.#snapshots.set(sender, new Snapshots(this.#context, sender, this.snapshotTotals))
-    this.#snapshotSenders.set(peer.name, new SnapshotSender(peer, clock, store, discards, this.snapshotTotals))
     this.#assignments.sendersChanged()
     this.markDirty()
   }
@@ -154,8 +137,6 @@ export class Replicas {
     }
     this.#senders.delete(name)
     this.#assignments.sendersChanged()
-    this.#snapshotSenders.get(name)?.fail()
-    this.#snapshotSenders.delete(name)
     this.#observersChanged()
     this.markDirty()
   }
@@ -202,19 +183,14 @@ export class Replicas {
     if (this.#context.store.peek(key, keyStart, keyEnd, stored, slot)) replica.writeEntry(stored)
   }
 
-  /** `mayBeMissed`: the entry was evicted, and some copy may have an older one. */
-  writeDrop(entry: Entry, slot: number, mayBeMissed: boolean = false): void {
+  /** `isConflict`: the entry was evicted because a deposed primary has written its key. */
+  writeDrop(entry: Entry, slot: number, isConflict: boolean = false): void {
     const replicas = this.of(slot)
     for (let i = 0; i < replicas.length; i++) {
       const replica = replicas[i] as ReplicationSender
       replica.memory.add(-this.#context.store.bytesFor(entry))
-      replica.writeDrop(entry, mayBeMissed)
+      replica.writeDrop(entry, isConflict)
     }
-  }
-
-  /** Sends the purge watermark of a slot to its replicas, which may have to take over. */
-  writeWatermark(slot: number): void {
-    for (const sender of this.of(slot)) this.#writeWatermarks(sender, [slot])
   }
 
   /** A replica that follows another primary does not acknowledge it. */
@@ -282,23 +258,30 @@ export class Replicas {
       : nowMs - since
   }
 
-  /** Whether all replicas have everything that was written to the slot until `ageMs` ago. */
-  allAcknowledgedSince(slot: number, ageMs: number, nowMs: number): boolean {
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[])
-      if (!sender.acknowledgedSince(ageMs, nowMs)) return false
-    return true
-  }
-
   /**
    * Writes a transfer record into the streams of all replicas of the slots, and sends it at once.
+   * A transfer to another member first waits until all replicas have the last writes. Otherwise the
+   * stream of the new owner could overtake them, and find a copy that differs.
    */
   writeTransfer(number: number, term: Term, slots: SlotSet): void {
-    for (const [sender, followed] of this.#bySender(slots)) {
-      this.#writeWatermarks(sender, followed)
-      sender.keepWaiters(followed)
-      sender.write((frames) => frames.transfer(number, term, followed))
-      sender.flush()
+    const { clock, self } = this.#context
+    const bySender = this.#bySender(slots)
+    for (const [sender, followed] of bySender) sender.keepWaiters(followed)
+    const write = (): void => {
+      for (const [sender, followed] of bySender) {
+        sender.write((frames) => frames.transfer(number, term, followed))
+        sender.flush()
+      }
+      bySender.clear()
     }
+    const awaited = new Set([...bySender.keys()].filter((sender) => sender.isInTime(clock.now())))
+    if (awaited.size < 2 || term.name === self().name) {
+      write()
+      return
+    }
+    clock.after(TRANSFER_SYNC_MS, write)
+    for (const sender of [...awaited])
+      sender.onAllAcknowledged(() => awaited.delete(sender) && awaited.size === 0 && write())
   }
 
   /** This member no longer streams the slot. */
@@ -330,7 +313,6 @@ export class Replicas {
       }
       this.#reconcile(this.#context.table.primarySet(), null)
     }
-    this.#missedWrites.tick()
     for (const [sender, snapshots] of this.#snapshots)
       if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, snapshots, nowMs)
   }
@@ -375,7 +357,6 @@ export class Replicas {
   #findSilent(nowMs: number): void {
     for (const sender of this.#senders.values()) {
       if (!sender.noteSilence(nowMs)) continue
-      if (sender.isSilent) this.#missedWrites.begin(sender)
       this.#assignments.sendersChanged()
       this.#findInSync(nowMs)
       this.#dirty = true
@@ -420,11 +401,9 @@ export class Replicas {
       for (const [term, joined] of table.byTerm(added)) {
         sender.setStates(joined, ReplicaState.Streaming)
         sender.noteStateFrame(joined)
-        sender.write((frames) => frames.follow(term, joined, sameTerm(term, fresh)))
+        sender.write((frames) => frames.follow(term, this.#digests(joined), sameTerm(term, fresh)))
       }
     }
-    if (fresh !== null || follow.size === 0) return
-    for (const sender of this.#senders.values()) if (sender.isSilent) this.#missedWrites.begin(sender)
   }
 
   /**
@@ -505,21 +484,12 @@ export class Replicas {
    * Writes the digests of the slots into the stream. The replica compares them at this position.
    */
   #compare(sender: ReplicationSender, slots: SlotSet): void {
-    this.#writeWatermarks(sender, slots)
     for (const [term, compared] of this.#context.table.byTerm(slots))
       sender.write((frames) => frames.check(term, this.#digests(compared)))
   }
 
   #digests(slots: SlotSet): DigestCheck[] {
     return Array.from(slots, (slot) => ({ slot, digest: digestOf(this.#context.store, slot) }))
-  }
-
-  /** Must come before a comparison of copies and before a transfer record. */
-  #writeWatermarks(sender: ReplicationSender, slots: Iterable<number>): void {
-    const watermarks = this.#context.watermarks.forSlots(slots)
-    if (watermarks.size > 0) sender.write((frames) => frames.watermarks(watermarks))
-    const held = this.#context.checkpoints.heldOf(slots)
-    if (held.size > 0) sender.write((frames) => frames.heldCheckpoints(held))
   }
 
   /** The snapshots of the slots are in the stream. */

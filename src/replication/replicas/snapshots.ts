@@ -18,7 +18,12 @@ import {
   SNAPSHOT_WINDOW_PARTS,
 } from '../options.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
-import type { SnapshotTotals } from '../stream/snapshot.ts'
+
+/** What this member has sent in snapshots to all members. */
+export interface SnapshotTotals {
+  bytes: number
+  entries: number
+}
 
 interface Job {
   readonly slot: number
@@ -106,7 +111,7 @@ export class Snapshots {
         this.#jobs.delete(job)
         continue
       }
-      if (isFull() || discards.isPending(job.slot)) break
+      if (isFull() || discards.slots.has(job.slot)) break
       sender.write((frames) => {
         frames.beginSnapshot(job.slot, job.position === null)
         const add = (entry: Entry, accessMark: number): boolean => {

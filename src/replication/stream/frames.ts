@@ -1,18 +1,17 @@
 /**
- * The frames of the replication stream and of snapshots. `peer.proto` describes the layout.
+ * The frames of the replication stream. `peer.proto` describes the layout.
  */
-import { ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
+import { type ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
 import type { Delta } from '../../model/delta.ts'
 import { encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
-import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
+import { encodeEntry } from '../../model/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
 import { encodeTerm, type Term } from '../../placement/index.ts'
-import { encodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
 import type { MemoryReport } from './replica-memory.ts'
 
 export const FrameType = {
@@ -23,12 +22,10 @@ export const FrameType = {
   Compare: 5,
   InSync: 6,
   Transfer: 7,
-  PurgeWatermarks: 8,
   Progress: 9,
   NoOp: 11,
   Changes: 12,
   Delta: 13,
-  HeldCheckpoints: 14,
   Unit: 15,
   Rule: 16,
   Snapshot: 17,
@@ -70,21 +67,6 @@ export function decodeProgress(reader: ByteReader): Progress {
   const echo = reader.u48()
   const flags = reader.u8()
   return { echo, hasChanges: (flags & HAS_CHANGES) !== 0, isAwaited: (flags & IS_AWAITED) !== 0 }
-}
-
-/** The key and version of each write in a message of `FrameWriter`. The entry is reused. */
-export function* writesIn(message: Buffer): Generator<Entry> {
-  const reader = new ByteReader(message, MESSAGE_HEADER_BYTES)
-  const entry = new Entry()
-  while (reader.remaining > 0) {
-    const type = reader.u8()
-    const length = reader.u32()
-    // The body of a unit consists of frames.
-    if (type === FrameType.Unit) continue
-    const start = reader.skip(length)
-    if (type === FrameType.Entry || type === FrameType.Delta)
-      yield decodeEntry(new ByteReader(message, start, start + length), entry)
-  }
 }
 
 const NO_ENTRY = new Entry()
@@ -160,11 +142,11 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  drop(entry: Entry, mayBeMissed: boolean): void {
+  drop(entry: Entry, isConflict: boolean): void {
     const at = this.#begin(FrameType.Drop)
     encodeStamp(this.#writer, entry).text(entry.writer)
     this.#writer.u16(entry.keyEnd - entry.keyStart).raw(entry.key, entry.keyStart, entry.keyEnd)
-    this.#writer.u8(mayBeMissed ? 1 : 0)
+    this.#writer.u8(isConflict ? 1 : 0)
     this.#end(at)
   }
 
@@ -182,13 +164,9 @@ export class FrameWriter {
     this.#end(this.#begin(FrameType.NoOp))
   }
 
-  /** `fresh`: nothing has been written under this term yet, so in-sync replicas stay in sync. */
-  follow(term: Term, slots: SlotSet, fresh: boolean): void {
-    const at = this.#begin(FrameType.Follow)
-    encodeTerm(this.#writer, term)
-    this.#writer.u8(fresh ? 1 : 0)
-    slots.encode(this.#writer)
-    this.#end(at)
+  /** `fresh`: this term has had no write yet, so a transferred copy misses nothing. */
+  follow(term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
+    this.#termAndChecks(FrameType.Follow, term, checks, fresh)
   }
 
   unfollow(slots: SlotSet): void {
@@ -210,18 +188,6 @@ export class FrameWriter {
     this.#writer.u32(number)
     encodeTerm(this.#writer, term)
     slots.encode(this.#writer)
-    this.#end(at)
-  }
-
-  watermarks(watermarks: PurgeWatermarksBySlot): void {
-    const at = this.#begin(FrameType.PurgeWatermarks)
-    encodePurgeWatermarks(this.#writer, watermarks)
-    this.#end(at)
-  }
-
-  heldCheckpoints(held: ReadonlyMap<number, Stamp>): void {
-    const at = this.#begin(FrameType.HeldCheckpoints)
-    encodePurgeWatermarks(this.#writer, held)
     this.#end(at)
   }
 
@@ -255,7 +221,7 @@ export class FrameWriter {
     this.#writer.claim(MESSAGE_HEADER_BYTES)
   }
 
-  #termAndChecks(type: FrameType, term: Term, checks: readonly DigestCheck[]): void {
+  #termAndChecks(type: FrameType, term: Term, checks: readonly DigestCheck[], fresh?: boolean): void {
     const at = this.#begin(type)
     encodeTerm(this.#writer, term)
     this.#writer.u16(checks.length)
@@ -263,6 +229,7 @@ export class FrameWriter {
       this.#writer.u16(slot).u8(digest === null ? 0 : 1)
       if (digest !== null) this.#writer.u32(digest.high).u32(digest.low)
     }
+    if (fresh !== undefined) this.#writer.u8(fresh ? 1 : 0)
     this.#end(at)
   }
 

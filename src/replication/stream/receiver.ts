@@ -17,7 +17,7 @@
 
 import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
-import { type Clock, coalesced } from '../../lib/clock.ts'
+import { type Clock, coalesced, type Timer } from '../../lib/clock.ts'
 import { Delta } from '../../model/delta.ts'
 import { decodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
@@ -30,8 +30,7 @@ import { decodeStamp } from '../../model/stamp-codec.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, type PeerLink, sameProcess } from '../core/peers.ts'
-import { decodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
-import { ACK_DELAY_MS, FLUSH_BYTES, REFRESH_MS } from '../options.ts'
+import { ACK_DELAY_MS, FLUSH_BYTES, REFRESH_MS, VOTE_MS } from '../options.ts'
 import {
   type DigestCheck,
   decodeProgress,
@@ -53,22 +52,18 @@ export interface ReceiverEvents {
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   /** Calls `apply`, which applies the frames of an atomic unit. */
   unit(apply: () => void): void
-  dropped(receiver: ReplicationReceiver, entry: Entry, mayBeMissed: boolean): void
+  dropped(receiver: ReplicationReceiver, entry: Entry, isConflict: boolean): void
   /** A part of the snapshot of a slot begins. Returns false if its entries are not wanted. */
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean
   /** Returns false if the further entries are not wanted. */
   snapshotEntry(entry: Entry, slot: number, accessMark: number): boolean
   /** The key `buffer[start, end)` was read at another copy. */
   accessed(buffer: Buffer, start: number, end: number, accessMark: number): void
-  follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
+  follow(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
-  /** The primary has purged tombstones of these slots. */
-  watermarks(watermarks: PurgeWatermarksBySlot): void
-  /** The primary may lack entries above these stamps. See `core/checkpoints.ts`. */
-  heldCheckpoints(held: ReadonlyMap<number, Stamp>): void
   invalidated(rule: InvalidationRule): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(receiver: ReplicationReceiver): void
@@ -99,6 +94,8 @@ export class ReplicationReceiver {
   #applied = 0
   /** The copies covered by this stream have every entry with a lower stamp. */
   position: Stamp = ZERO_STAMP
+  /** The position after the present message. */
+  messageStamp: Stamp = ZERO_STAMP
   lastHeardMs: number
   /**
    * Slots with refused writes: those not reported yet, and all since the connection was opened. The
@@ -126,6 +123,8 @@ export class ReplicationReceiver {
   /** In ms of the clock: the last acknowledgement, and the last request for a heartbeat. */
   #ackedMs = Number.NEGATIVE_INFINITY
   #refreshedMs = Number.NEGATIVE_INFINITY
+  /** Ends `holdAcknowledgements`. */
+  #hold: Timer | null = null
   #wantsHeartbeat = false
   /** The last message that was acknowledged. */
   #acked = 0
@@ -173,6 +172,15 @@ export class ReplicationReceiver {
     this.#checkStatusSoon()
   }
 
+  /** Sends no acknowledgement for `VOTE_MS`, because another member is about to take over. */
+  holdAcknowledgements(): void {
+    this.#hold?.cancel()
+    this.#hold = this.#clock.after(VOTE_MS, () => {
+      this.#hold = null
+      this.statusChanged()
+    })
+  }
+
   /** Asks the primary for a heartbeat, which moves `upToDateAtMs` to now. */
   refresh(): void {
     const nowMs = this.#clock.turn()
@@ -201,6 +209,7 @@ export class ReplicationReceiver {
       if (last === this.#applied) this.#reached(stamp)
     } else if (sequence === this.#applied + 1) {
       this.#applied = sequence
+      this.messageStamp = stamp
       this.#progress = NO_PROGRESS
       try {
         this.#frames(reader, false)
@@ -267,7 +276,7 @@ export class ReplicationReceiver {
   }
 
   #acknowledge(hasNewStatus: boolean = this.#hasNewStatus()): void {
-    if (this.#link === null) return
+    if (this.#link === null || this.#hold !== null) return
     const status = this.#statusDue || hasNewStatus ? this.#events.statusFor(this) : null
     if (status !== null) this.#reported = { status, epoch: this.#epoch, sequence: this.#applied }
     this.#statusDue = false
@@ -345,12 +354,9 @@ export class ReplicationReceiver {
           this.#events.accessed(body.buffer, start, start + length, accessMark)
         }
         break
-      case FrameType.Follow: {
-        const term = decodeTerm(body)
-        const fresh = body.u8() === 1
-        this.#events.follow(this, term, SlotSet.decode(body), fresh)
+      case FrameType.Follow:
+        this.#events.follow(this, decodeTerm(body), decodeChecks(body), body.u8() === 1)
         break
-      }
       case FrameType.Unfollow:
         this.#events.unfollow(this, SlotSet.decode(body))
         break
@@ -373,12 +379,6 @@ export class ReplicationReceiver {
           const start = body.skip(length)
           this.#events.changed(body.buffer, start, start + length, event, body.text())
         }
-        break
-      case FrameType.PurgeWatermarks:
-        this.#events.watermarks(decodePurgeWatermarks(body))
-        break
-      case FrameType.HeldCheckpoints:
-        this.#events.heldCheckpoints(decodePurgeWatermarks(body))
         break
       case FrameType.Rule:
         this.#events.invalidated(decodeRule(body))

@@ -72,9 +72,6 @@ const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
 /** The span of a replica that is in sync: it has all writes, however old. */
 export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
 
-/** Stamps are whole milliseconds, and older than the message that contains them. */
-const ROUNDING_MS = 20
-
 /**
  * Why a wait ended. `held`: the replica has the write. `gone`: the replica or this member has
  * stopped. `void`: the stream began again, or the replica lacks the write or has another owner.
@@ -269,11 +266,6 @@ export class ReplicationSender {
     return this.#nextSequence - 1
   }
 
-  /** The first unacknowledged message from this sequence number on. Valid during this turn. */
-  backlogFrom(sequence: number): Pick<Waiting, 'sequence' | 'message'> | undefined {
-    return this.#waiting[Math.max(0, sequence - (this.#waiting[0]?.sequence ?? 0))]
-  }
-
   /** `silentMs` if there is a backlog, else 0. */
   lagMs(nowMs: number): number {
     return this.backlogBytes > 0 ? this.silentMs(nowMs) : 0
@@ -396,12 +388,6 @@ export class ReplicationSender {
     return oldest === undefined || nowMs - oldest.sinceMs < IN_SYNC_MS
   }
 
-  /** Whether the replica has acknowledged everything written until `ageMs` ago. */
-  acknowledgedSince(ageMs: number, nowMs: number): boolean {
-    if (this.#frames.bytes === 0 && this.#waiting.length === 0) return true
-    return nowMs - (this.#waiting[0]?.sinceMs ?? this.#collectingSinceMs ?? nowMs) + ROUNDING_MS < ageMs
-  }
-
   /**
    * Calls `done` once when the replica has all writes of the slot so far, or at once if it does not
    * follow the slot. Returns a function that ends the wait.
@@ -455,10 +441,10 @@ export class ReplicationSender {
   }
 
   /** Adds a removal to the next message. Like `write`, but without a closure. */
-  writeDrop(entry: Entry, mayBeMissed: boolean): void {
+  writeDrop(entry: Entry, isConflict: boolean): void {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
-    this.#frames.drop(entry, mayBeMissed)
+    this.#frames.drop(entry, isConflict)
     this.#flushSoon()
   }
 

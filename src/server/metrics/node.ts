@@ -17,7 +17,7 @@ export function registerMissMetrics(
 ): void {
   metrics.counter(
     'jackdaw_misses_total',
-    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 32 misses a second, the reasons are sampled.',
+    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost, conflict or unknown. Above 32 misses a second, the reasons are sampled.',
     () => Object.entries(read()).map(([reason, value]) => ({ labels: { reason }, value })),
     ['reason'],
   )
@@ -200,7 +200,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'slots_recovered_total',
-    'Lost slots whose last primary was only unreachable and has returned with its copy.',
+    'Lost slots for which a member has returned with a better copy.',
     ({ replication }) => replication.slotsFoundTotal,
   )
   counter(
@@ -210,12 +210,17 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'conflicts_total',
-    'Entries of another primary that were discarded, because this member had newer ones.',
+    'Keys evicted because a deposed primary had written them.',
     ({ replication }) => replication.conflictsTotal,
   )
   counter(
+    'conflict_writes_dropped_total',
+    'Keys whose writes at a deposed primary are lost, because the eviction policy protects them here.',
+    ({ replication }) => replication.droppedWritesTotal,
+  )
+  counter(
     'replica_entries_rejected_total',
-    'Copies of slots given up or declined, and entries of merges refused, for lack of memory. Each attempt counts.',
+    'Copies of slots given up or declined for lack of memory. Each attempt counts.',
     ({ replication }) => replication.refusedTotal,
   )
   counter(
@@ -230,7 +235,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'stale_entries_discarded_total',
-    'Entries discarded because they may have been deleted: their copy was last in sync before a tombstone of the slot was removed.',
+    'Entries of copies that differed from their primary, and were replaced.',
     ({ replication }) => replication.staleEntriesDiscardedTotal,
   )
   gauge(

@@ -17,14 +17,13 @@
  * Only entries of `ownSlots` are evicted. The other slots are copies, whose primaries decide.
  * Expired entries, and those that a rule has hidden, are removed first under every policy.
  *
- * Tombstones are evicted last, because a forgotten deletion may be undone. If they take more than 5
- * % of the memory, they are evicted before all live entries. Every policy evicts them, including
+ * Tombstones are evicted last, because a repeated write must find them. If they take more than
+ * 5 % of the memory, they are evicted before all live entries. Every policy evicts them, including
  * `noeviction`. Otherwise a full store would stay full for `tombstoneMs` after all entries were
  * deleted.
  */
 
 import type { Random } from '../../lib/random.ts'
-import { creationMs } from '../../model/creation.ts'
 import { Entry } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -481,7 +480,7 @@ export class Evictor {
     this.#eviction.onEvicted(hash, mark, nowMs, entries)
     if (!this.#advisor.onEvicted(hash, entries, nowMs)) return
     const bytes = this.#indexes.bytesFor(entry)
-    const key = { bytes, createdMs: Math.abs(creationMs(entry)), expiresAtMs: entry.expiresAtMs }
+    const key = { bytes, writtenMs: entry.ms, expiresAtMs: entry.expiresAtMs }
     this.#advisor.add(hash, key, arena.limitUnits * UNIT_BYTES, nowMs)
   }
 

@@ -21,7 +21,7 @@ export interface EvictedKey {
   /** With its part of the indexes. */
   readonly bytes: number
   /** In ms since 1970. */
-  readonly createdMs: number
+  readonly writtenMs: number
   readonly expiresAtMs: number
 }
 
@@ -102,7 +102,7 @@ export class SizeAdvisor {
   onMiss(hash: number, invalidatedMs: number, nowMs: number): void {
     for (const queue of this.#queues) {
       const key = queue.keys.get(hash)
-      if (key !== undefined && !isExpired(key, nowMs) && key.createdMs >= invalidatedMs)
+      if (key !== undefined && !isExpired(key, nowMs) && key.writtenMs >= invalidatedMs)
         queue.avoided += 1 / this.#share
     }
   }

@@ -21,18 +21,16 @@ export class Sweeper {
   readonly #evictor: Evictor
   #stepsLeft = 0
   #removed = 0
-  #agedMs = 0
 
   constructor(indexes: Indexes, evictor: Evictor) {
     this.#indexes = indexes
     this.#evictor = evictor
   }
 
-  /** See `Store.sweep`. Tombstones are due by `stampMs`, but those above `agedMs` stay. */
-  sweep(nowMs: number, stampMs: number, agedMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
+  /** See `Store.sweep`. Tombstones are due by `stampMs`. */
+  sweep(nowMs: number, stampMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
     const { volatile, tombstones } = this.#indexes
     this.#stepsLeft = maxSteps
-    this.#agedMs = agedMs
     this.#removeDue(volatile, 'expired', nowMs, mayDrop)
     this.#removeDue(tombstones, 'tombstone-collected', stampMs, mayDrop)
     const forReview = this.#stepsLeft
@@ -66,7 +64,6 @@ export class Sweeper {
   }
 
   #dropIfAllowed(address: number, reason: DropReason, mayDrop: MayDrop): boolean {
-    if (reason === 'tombstone-collected' && this.#indexes.records.msOf(address) > this.#agedMs) return false
     const slot = this.#indexes.slotOfEntry(address)
     if (!mayDrop(slot, reason)) return false
     this.#evictor.drop(address, slot, reason)

@@ -10,7 +10,6 @@
 
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
-import { creationCounter, creationMs } from '../../model/creation.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
 import { databaseOf } from '../../model/stored-key.ts'
@@ -125,8 +124,8 @@ export class Indexes {
     const { records } = this
     const start = records.keyStart(address)
     const end = start + records.keyLength(address)
-    const ms = records.creationMsOf(address)
-    return this.rules.covers(records.bytesOf(address), start, end, ms, records.creationCounterOf(address))
+    const ms = records.msOf(address)
+    return this.rules.covers(records.bytesOf(address), start, end, ms, records.counterOf(address))
   }
 
   /** Memory of an entry including its part of the indexes. O(1). */
@@ -355,7 +354,7 @@ export class Indexes {
   /** Flushed entries do not count, even before they are removed. */
   #countLive(slot: number, entry: Entry, by: 1 | -1): void {
     const database = databaseOf(entry.key, entry.keyStart)
-    if (this.rules.flushes(database, creationMs(entry), creationCounter(entry))) return
+    if (this.rules.flushes(database, entry.ms, entry.counter)) return
     this.live.add(slot, database, by)
     if (entry.expiresAtMs !== NEVER) this.expiring.add(slot, database, by)
   }

@@ -3,18 +3,16 @@
  *
  * Words of 32 bits after the first one of the block: 1 the last access, 2 the milliseconds of the
  * version (low), 3 its milliseconds (high 16 bits) and counter, 4 the length of the value and
- * flags, 5 the length of the key, two flags and the writer id. A temporary entry (one that expires,
- * or a tombstone) has four more: the expiry (low, high with a flag) and its neighbours in the
+ * flags, 5 the length of the key and the writer id. A temporary entry (one that expires,
+ * or a tombstone) has four more: the expiry (low, high) and its neighbours in the
  * expiry wheel. The bytes of key and value follow.
  *
- * If the creation stamp is not the version, it follows in the next two words, and so does the base
- * stamp. Tags come last: their number and the length of their list, a link of the tag index for
- * each tag, and the list.
+ * Tags come last: their number and the length of their list, a link of the tag index for each tag,
+ * and the list.
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { baseCounterOf, baseMsOf, creationCounter, creationMs } from '../../model/creation.ts'
-import { AT_VERSION, type Entry, isCollection, NEVER, type ValueKind } from '../../model/entry.ts'
+import { type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
@@ -52,15 +50,8 @@ const TEMPORARY_BIT = 16
 const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
 
-/** In the word `EXPIRY_HIGH`, above the time. */
-const NEEDS_TOMBSTONE_BIT = 1 << 29
-
-/** In the word `KEY`, above the length: the number of stamps that follow the value. */
-const STAMPS_SHIFT = 16
-const STAMPS_BITS = 3 << STAMPS_SHIFT
-const WRITER_SHIFT = 18
-const STAMP_WORDS = 2
-const MAX_STAMPS = 2
+/** In the word `KEY`, above the length. */
+const WRITER_SHIFT = 16
 
 export const TAG_LINK_WORDS = 3
 
@@ -83,7 +74,7 @@ export class RecordLayout {
 
   /** Size of the block for an entry. */
   unitsFor(entry: Entry): number {
-    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0) + stampBytes(entry)
+    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0)
     if (entry.tagsLength > 0) {
       const words = Math.ceil((fixed + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
       return Math.ceil((4 * words + entry.tagsLength) / UNIT_BYTES)
@@ -93,7 +84,7 @@ export class RecordLayout {
 
   /** The largest block for an entry whose key and value have `bytes`. */
   mostUnitsFor(bytes: number): number {
-    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + 4 * STAMP_WORDS * MAX_STAMPS + bytes) / UNIT_BYTES)
+    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + bytes) / UNIT_BYTES)
   }
 
   /**
@@ -116,19 +107,17 @@ export class RecordLayout {
       (entry.tagsLength === 0 ? 0 : TAGGED_BIT) |
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0)
-    words[at + KEY] = keyLength | (writer << WRITER_SHIFT) | (stampsOf(entry) << STAMPS_SHIFT)
+    words[at + KEY] = keyLength | (writer << WRITER_SHIFT)
     let to = unit * UNIT_BYTES + HEADER_BYTES
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
-      words[at + EXPIRY_HIGH] =
-        Math.floor(entry.expiresAtMs / 2 ** 32) | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
+      words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
       to += TEMPORARY_BYTES
     }
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
     if (entry.value !== bytes || entry.valueStart !== to + keyLength)
       copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
-    if (entry.createdMs !== AT_VERSION) putStamps(words, to + keyLength + valueLength, entry)
     if (entry.tagsLength === 0) return
     const { tags, tagsStart, tagsLength } = entry
     const link = this.firstTagLink(address)
@@ -138,7 +127,7 @@ export class RecordLayout {
   }
 
   /**
-   * Overwrites an entry in place if only stamps, kind, value and the time of expiry differ: both
+   * Overwrites an entry in place if only version, kind, value and the time of expiry differ: both
    * expire or neither does, they have the same writer, and need a block of the same size, or the
    * value is there already. Neither may have tags. Returns false, without any change, otherwise.
    * `replaced` gets the old version.
@@ -153,12 +142,10 @@ export class RecordLayout {
     const valueLength = valueEnd - valueStart
     const expires = entry.expiresAtMs !== NEVER
     const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    const units = (header + keyLength + valueLength + stampBytes(entry) + UNIT_BYTES - 1) >>> UNIT_SHIFT
-    const stamps = stampsOf(entry) << STAMPS_SHIFT
+    const units = (header + keyLength + valueLength + UNIT_BYTES - 1) >>> UNIT_SHIFT
     const hasValue = this.hasValue(address, entry)
     if (
       key >>> WRITER_SHIFT !== writer ||
-      (hasValue && (key & STAMPS_BITS) !== stamps && !isCollection(entry.kind)) ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT | TAGGED_BIT)) !==
         (expires ? TEMPORARY_BIT : 0) ||
@@ -174,11 +161,8 @@ export class RecordLayout {
     words[at + VALUE] = (valueLength << LENGTH_SHIFT) | entry.kind | (expires ? TEMPORARY_BIT : 0)
     if (expires) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
-      words[at + EXPIRY_HIGH] =
-        Math.floor(entry.expiresAtMs / 2 ** 32) | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
+      words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
-    words[at + KEY] = (key & ~STAMPS_BITS) | stamps
-    if (stamps !== 0) putStamps(words, 4 * at + header + keyLength + valueLength, entry)
     if (!hasValue)
       copyBytes(
         entry.value,
@@ -213,12 +197,9 @@ export class RecordLayout {
     const high = words[at + MS_HIGH] as number
     let keyStart = unit * UNIT_BYTES + HEADER_BYTES
     into.expiresAtMs = NEVER
-    into.needsTombstone = false
     if ((value & TEMPORARY_BIT) !== 0) {
-      const expiryHigh = words[at + EXPIRY_HIGH] as number
       keyStart += TEMPORARY_BYTES
-      into.expiresAtMs = (expiryHigh & ~NEEDS_TOMBSTONE_BIT) * 2 ** 32 + (words[at + EXPIRY_LOW] as number)
-      into.needsTombstone = (expiryHigh & NEEDS_TOMBSTONE_BIT) !== 0
+      into.expiresAtMs = (words[at + EXPIRY_HIGH] as number) * 2 ** 32 + (words[at + EXPIRY_LOW] as number)
     }
     const keyEnd = keyStart + (key & 0xffff)
     into.key = bytes
@@ -232,14 +213,12 @@ export class RecordLayout {
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> WRITER_SHIFT)
-    into.createdMs = into.baseMs = AT_VERSION
-    if ((key & STAMPS_BITS) !== 0) readStamps(words, (key & STAMPS_BITS) >>> STAMPS_SHIFT, into)
     into.tagsLength = 0
     if ((value & TAGGED_BIT) !== 0) this.#readTags(words, into)
   }
 
   #readTags(words: Uint32Array, into: Entry): void {
-    const at = wordAfter(into.valueEnd) + STAMP_WORDS * stampsOf(into)
+    const at = wordAfter(into.valueEnd)
     const sizes = words[at] as number
     into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
   }
@@ -250,7 +229,7 @@ export class RecordLayout {
 
   /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
   firstTagLink(address: number): number {
-    return this.#afterValue(address) + STAMP_WORDS * this.#stamps(address) + 1
+    return this.#afterValue(address) + 1
   }
 
   tagCount(address: number): number {
@@ -304,21 +283,6 @@ export class RecordLayout {
     return this.#word(address, MS_HIGH) >>> 16
   }
 
-  /** As `creationMs`. */
-  creationMsOf(address: number): number {
-    if (this.#stamps(address) === 0) return this.msOf(address)
-    return stampMsAt(this.wordsOf(address), this.#afterValue(address))
-  }
-
-  creationCounterOf(address: number): number {
-    if (this.#stamps(address) === 0) return this.counterOf(address)
-    return (this.wordsOf(address)[this.#afterValue(address) + 1] as number) & 0xffff
-  }
-
-  #stamps(address: number): number {
-    return (this.#word(address, KEY) & STAMPS_BITS) >>> STAMPS_SHIFT
-  }
-
   /** The position in `wordsOf`. */
   #afterValue(address: number): number {
     const words = this.wordsOf(address)
@@ -341,41 +305,13 @@ export class RecordLayout {
   }
 
   #expiry(address: number): number {
-    return (this.#word(address, EXPIRY_HIGH) & ~NEEDS_TOMBSTONE_BIT) * 2 ** 32 + this.#word(address, EXPIRY_LOW)
+    return this.#word(address, EXPIRY_HIGH) * 2 ** 32 + this.#word(address, EXPIRY_LOW)
   }
 
   isLive(address: number, nowMs: number): boolean {
     const flags = this.#word(address, VALUE)
     if ((flags & (TEMPORARY_BIT | TOMBSTONE_BIT)) === 0) return true
     return (flags & TOMBSTONE_BIT) === 0 && !this.isExpired(address, nowMs)
-  }
-
-  /**
-   * Whether a copy that misses the replacement of this entry, which expires at `expiresAtMs`, would
-   * keep an old value for longer, or forget a deletion.
-   */
-  lastsLongerThan(address: number, expiresAtMs: number): boolean {
-    const flags = this.#word(address, VALUE)
-    if ((flags & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== TEMPORARY_BIT) return true
-    return (this.#word(address, EXPIRY_HIGH) & NEEDS_TOMBSTONE_BIT) !== 0 || this.#expiry(address) > expiresAtMs
-  }
-
-  /** Compares a stored entry with another one, like `compareEntries`. */
-  compareEntry(address: number, entry: Entry): number {
-    const stamps = this.#stamps(address)
-    if (stamps > 0 || entry.createdMs !== AT_VERSION) {
-      const words = this.wordsOf(address)
-      const at = this.#afterValue(address)
-      const ms = this.msOf(address)
-      const counter = this.counterOf(address)
-      const order =
-        (stamps === 0 ? ms : stampMsAt(words, at)) - creationMs(entry) ||
-        (stamps === 0 ? counter : stampCounterAt(words, at)) - creationCounter(entry) ||
-        (stamps === MAX_STAMPS ? stampMsAt(words, at + STAMP_WORDS) : ms) - baseMsOf(entry) ||
-        (stamps === MAX_STAMPS ? stampCounterAt(words, at + STAMP_WORDS) : counter) - baseCounterOf(entry)
-      if (order !== 0) return order
-    }
-    return this.compareVersion(address, entry.ms, entry.counter, entry.writer)
   }
 
   /** Compares the version of an entry with this one, like `compareVersions`. */
@@ -499,44 +435,6 @@ export class RecordLayout {
 
 function wordAfter(byte: number): number {
   return (byte + 3) >>> 2
-}
-
-function stampsOf({ createdMs, baseMs }: Entry): number {
-  return createdMs === AT_VERSION ? 0 : baseMs === AT_VERSION ? 1 : 2
-}
-
-/** A collection always has room for its stamps, because a change in place must not need memory. */
-function stampBytes(entry: Entry): number {
-  return 4 * STAMP_WORDS * (isCollection(entry.kind) ? MAX_STAMPS : stampsOf(entry))
-}
-
-function putStamps(words: Uint32Array, valueEnd: number, entry: Entry): void {
-  const at = wordAfter(valueEnd)
-  putStamp(words, at, entry.createdMs, entry.createdCounter)
-  if (entry.baseMs !== AT_VERSION) putStamp(words, at + STAMP_WORDS, entry.baseMs, entry.baseCounter)
-}
-
-function readStamps(words: Uint32Array, stamps: number, into: Entry): void {
-  const at = wordAfter(into.valueEnd)
-  into.createdMs = stampMsAt(words, at)
-  into.createdCounter = stampCounterAt(words, at)
-  if (stamps !== MAX_STAMPS) return
-  into.baseMs = stampMsAt(words, at + STAMP_WORDS)
-  into.baseCounter = stampCounterAt(words, at + STAMP_WORDS)
-}
-
-/** The low 32 bits of the milliseconds, then their signed high 16 bits and the counter. */
-function putStamp(words: Uint32Array, at: number, ms: number, counter: number): void {
-  words[at] = ms
-  words[at + 1] = (Math.floor(ms / 2 ** 32) << 16) | counter
-}
-
-function stampMsAt(words: Uint32Array, at: number): number {
-  return ((words[at + 1] as number) >> 16) * 2 ** 32 + (words[at] as number)
-}
-
-function stampCounterAt(words: Uint32Array, at: number): number {
-  return (words[at + 1] as number) & 0xffff
 }
 
 /** Whether the entry is removed after some time. */

@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { DiskLog } from '../../../src/persistence/disk-log.ts'
 import { FakeDisk } from '../../persistence/fake-disk.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
@@ -160,7 +160,7 @@ test('a rename across slots that waits for the disk reports its own outcome', ()
   const cache = cluster.cache('a')
   const { clock } = cluster
   const { store } = cluster.member('a')
-  const recovered = { checkpoints: new Float64Array(SLOT_COUNT), featureLevel: 0, lastNumber: 0, kept: new Set([]) }
+  const recovered = { copies: [], isIntact: true, featureLevel: 0, lastNumber: 0, kept: new Set([]) }
   const owner = { clusterId: 'c', name: 'a' }
   store.log = new DiskLog({ clock, disk: new FakeDisk(clock), logger: SILENT, owner, store, sync: 'always', recovered })
   clock.advance(1000)

@@ -256,4 +256,19 @@ test('a write that moved to another primary may fail there because of missing re
   assert.equal(set, { outcome: 'NO_REPLICAS', times: 1 })
 })
 
+test('a write counts after a deposition only if it was acknowledged', () => {
+  for (const code of [Op.Set, Op.Delete]) {
+    for (const isConfirmed of [true, false]) {
+      const { b } = followed()
+      b.run(code, 'k', '', REPLICA)
+      assert.equal(b.logged, [])
+      confirm(b, isConfirmed)
+      assert.equal(b.logged, isConfirmed ? ['k'] : [])
+    }
+    const { b } = trio()
+    b.run(code, 'k', '', { ack: AckMode.Local })
+    assert.equal(b.logged, ['k'])
+  }
+})
+
 test.run()

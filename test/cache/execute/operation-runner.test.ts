@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
-import { ExpiryMode, isIdempotent, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { Condition, ExpiryMode, isIdempotent, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
 import { SetCommand, writeString } from '../../../src/collections/index.ts'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../src/model/entry.ts'
@@ -244,7 +244,7 @@ test('the executed operations match the operation table', () => {
   assert.is(get('k'), undefined)
 })
 
-test('the stamps of a large collection need no further memory when it is changed in place', () => {
+test('a large collection needs no further memory when it is changed in place', () => {
   const { member, operations } = setting()
   const run = (code: number, members: readonly string[]): void => {
     const command = new ByteWriter().u8(code)
@@ -260,9 +260,31 @@ test('the stamps of a large collection need no further memory when it is changed
   )
   const { bytes } = member.store.stats()
   run(SetCommand.Remove, ['member:1'])
-  member.mayBeBehind = () => true
   run(SetCommand.Remove, ['member:2'])
   assert.is(member.store.stats().bytes, bytes)
+})
+
+test('a write that finds no key or no item counts as a write, and a read or a refused one does not', () => {
+  const remove = new ByteWriter().u8(SetCommand.Remove)
+  writeString(remove, Buffer.from('member'))
+  const pop = Buffer.of(SetCommand.Pop, 0, 0, 0, 1)
+  const cases: readonly (readonly [Operation, boolean])[] = [
+    [deleteOf('missing'), true],
+    [operationOf(Op.Expire, 'missing', '', { expiry: ExpiryMode.In, expiryMs: 100 }), true],
+    [setOf('missing', 'v', { condition: Condition.IfPresent }), true],
+    [operationOf(Op.WriteCollection, 'missing', remove.toBuffer()), true],
+    [getOf('missing'), false],
+    [operationOf(Op.WriteCollection, 'missing', pop), false],
+    [setOf('text', 'v', { condition: Condition.IfAbsent }), false],
+    [operationOf(Op.Increment, 'text', '1'), false],
+  ]
+  for (const [i, [operation, counts]] of cases.entries()) {
+    const { member, operations } = setting()
+    member.put('text', 'no number')
+    const { error } = operations.run(operation, slotOf(operation.key))
+    assert.is(error !== null, operation.code === Op.Increment)
+    assert.equal([member.written, member.logged], [[], counts ? ['missing'] : []], `case ${i}`)
+  }
 })
 
 test.run()

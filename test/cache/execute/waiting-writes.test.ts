@@ -75,15 +75,6 @@ test('a write that has waited takes effect when it is executed, whatever was wri
   assert.equal([reset.state, scene.value], ['done', '0'])
 })
 
-test('deleting a missing key leaves a tombstone only while another member may have entries to merge', () => {
-  for (const mayMerge of [false, true]) {
-    const scene = new Scene()
-    scene.cluster.member('b').mayMerge = mayMerge
-    assert.is(scene.ask('b', deleteOf('k')).told?.existed, false)
-    assert.is(scene.cluster.member('b').store.stats().tombstones, mayMerge ? 1 : 0)
-  }
-})
-
 test('a write is not executed after its client has disconnected', () => {
   const scene = new Scene()
   const operation = setOf('k', 'first')

@@ -1,4 +1,5 @@
 /** Transactions over several slots of several members. */
+import { deleteOf } from '../../support/operations.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -171,18 +172,12 @@ test('transactions get their locks in turn, also if they wait for more than a se
   assert.equal([...states.keys()], ['done'], JSON.stringify([...states]))
 })
 
-test('the time of a lock begins when its entries have been fetched after a failover', () => {
+test('the keys of a transaction count as written at their primaries, also if they were missing', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  const member = cluster.member('a')
-  member.elsewhere.set(slotOf(Buffer.from(one), 0, one.length), [])
-  member.fetchMs = 999
-  const both = askTransaction(cluster.cache('c'), [setOf(one, '1'), setOf(two, '1')])
-  cluster.clock.advance(1100)
-  assert.is(both.state, 'done')
-  member.elsewhere.clear()
-  assert.equal([read(cluster, one), read(cluster, two)], ['1', '1'])
-  assert.is(lockedSlots(cluster), 0)
+  const both = askTransaction(cluster.cache('c'), [setOf(one, '1'), deleteOf(two)])
+  cluster.clock.advance(100)
+  assert.equal([both.state, cluster.ownerOf(one).logged, cluster.ownerOf(two).logged], ['done', [one], [two]])
 })
 
 test('a lock whose owner is gone ends after a second', () => {

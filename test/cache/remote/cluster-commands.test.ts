@@ -2,6 +2,7 @@
  * Commands for the whole cluster: count, random key, flush and publish, also with unreachable
  * members.
  */
+import { term } from '../../support/terms.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -585,7 +586,7 @@ test('if a slot is transferred while replicas are counted, its new primary is as
 test('only the process that is known as the primary can count replicas', () => {
   const cluster = new CacheCluster()
   const [a, b] = [cluster.member('a'), cluster.member('b')]
-  const held = (generation: number): Term => ({ ms: 1, counter: 0, name: 'b', generation, hasQuorum: true })
+  const held = (generation: number): Term => term('b', 1, true, generation)
   for (const slot of [1, 4]) {
     b.replicas.set(slot, 1)
     a.terms.set(slot, held(8))

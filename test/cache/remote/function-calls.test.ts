@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op } from '../../../src/cache/operation.ts'
-import { setUnshardedDatabases, slotOf, UNSHARDED_SLOT } from '../../../src/model/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ask, getOf, operationOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
 
@@ -59,24 +59,6 @@ test('if the result is lost, the request may have been executed', () => {
   const events = append(cluster, strangerTo(cluster, 'key'), 'key')
   cluster.clock.advance(20)
   assert.equal(events, ['OUTCOME_UNKNOWN'])
-})
-
-test('in a database that is not sharded, the request waits until a failover has fetched all keys', () => {
-  setUnshardedDatabases(1)
-  try {
-    const cluster = new CacheCluster()
-    handleAll(cluster)
-    const owner = cluster.ownerOf('key')
-    owner.elsewhere.set(UNSHARDED_SLOT, [])
-    const events = [owner.name, strangerTo(cluster, 'key')].map((by) => append(cluster, by, 'key'))
-    cluster.clock.advance(1000)
-    assert.equal(events, [[], []])
-    owner.elsewhere.clear()
-    cluster.clock.advance(100)
-    assert.equal(events.flat(), ['run here', 'done', '6', 'done'])
-  } finally {
-    setUnshardedDatabases(0)
-  }
 })
 
 test('the request waits until its slot has a primary', () => {

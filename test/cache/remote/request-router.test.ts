@@ -9,7 +9,7 @@ import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operati
 import { buffers } from '../../../src/lib/buffer-pool.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
-import { Entry, ValueKind } from '../../../src/model/entry.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/transport/links.ts'
@@ -389,26 +389,6 @@ test('close answers waiting and later operations, and still executes local ones'
   assert.equal(a.get('other'), { outcome: 'TRY_AGAIN', times: 1 })
   clock.advance(TIMEOUT_MS * 2)
   assert.is(queued.times + inFlight.times, 2)
-})
-
-test('a key of an incomplete slot is fetched from other copies before it is used', () => {
-  const { a, b, clock } = trio()
-  const beyond = new Entry().setKey(Buffer.from('k')).setValue(Buffer.from('beyond')).setVersion(1, 0, 'c')
-  b.elsewhere.set(SLOT, [beyond])
-  const here = b.get('k')
-  assert.is(here.outcome, 'pending')
-  const there = a.get('k')
-  clock.advance(20)
-  assert.equal(
-    [here, there],
-    [
-      { outcome: 'hit beyond', times: 1 },
-      { outcome: 'hit beyond', times: 1 },
-    ],
-  )
-  assert.equal(b.askedFor, ['k', 'k'])
-  b.elsewhere.clear()
-  assert.equal(b.get('k'), { outcome: 'hit beyond', times: 1 })
 })
 
 test('a large request of another member waits in a buffer of the pool, and returns it', () => {

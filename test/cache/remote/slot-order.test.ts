@@ -117,12 +117,10 @@ function disturb(all: CacheCluster, random: SeededRandom): () => void {
     if (random.next() < 0.7) next.importing.add(SLOT)
     later(() => {
       next.importing.delete(SLOT)
-      if (random.next() < 0.3) next.elsewhere.set(SLOT, [])
       next.routes.set(SLOT, 'here')
       old.routes.set(SLOT, to)
       all.caches.get(next.name)?.routesChanged()
       later(() => {
-        next.elsewhere.clear()
         all.member('a').routes.set(SLOT, next.name)
         all.caches.get('a')?.routesChanged()
         ;[from, to] = [to, from]

@@ -361,4 +361,13 @@ test('CLUSTER REPORT returns JSON, with ranges on request', async () => {
   await plain.ask('CLUSTER REPORT x', '-ERR syntax error\r\n')
 })
 
+test('CLUSTER FAILOVER ends the wait for absent members only with TAKEOVER', async () => {
+  const topology = new FakeTopology()
+  topology.waitingSlots = 7
+  const { plain } = await start(topology)
+  await plain.ask('CLUSTER FAILOVER FORCE', '-ERR syntax error\r\n')
+  await plain.ask('CLUSTER FAILOVER', '-ERR syntax error\r\n')
+  await plain.ask('cluster failover takeover\nCLUSTER FAILOVER TAKEOVER', ':7\r\n:0\r\n')
+})
+
 test.run()

@@ -1,3 +1,4 @@
+/** Discards: how much a turn removes, and which entries stay. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry } from '../../../src/model/entry.ts'
@@ -22,26 +23,41 @@ function filled(count: number) {
   return { clock, store, discards: new Discards({ clock, store }) }
 }
 
-test('an ordinary slot is done at once', () => {
+test('one turn examines a limited number of entries, and `finish` completes an ordinary slot', () => {
   const { store, discards } = filled(LARGE_SLOT_ENTRIES)
-  discards.begin(SLOT, ({ ms }) => ms > 10)
-  assert.equal([store.slotEntries(SLOT), discards.isPending(SLOT)], [10, false])
+  discards.begin(SLOT, { selects: ({ ms }) => ms > 10 })
+  assert.ok(discards.slots.has(SLOT) && store.slotEntries(SLOT) > 10)
+  assert.ok(discards.finish(SLOT))
+  assert.equal([store.slotEntries(SLOT), discards.slots.size], [10, 0])
 })
 
 test('a large slot takes several turns, and keeps the entries that arrive meanwhile', () => {
   const count = 3 * LARGE_SLOT_ENTRIES
   const { clock, store, discards } = filled(count)
-  let removed = 0
-  discards.begin(
-    SLOT,
-    ({ ms }) => ms > 10,
-    () => removed++,
-  )
-  assert.ok(removed < 1.1 * DELETED_ENTRIES_PER_TURN && discards.isPending(SLOT))
-  assert.equal([discards.covers(entryOf('a', 10), SLOT), discards.covers(entryOf('a', 11), SLOT)], [false, true])
+  discards.begin(SLOT)
+  assert.not(discards.finish(SLOT))
+  assert.ok(count - store.slotEntries(SLOT) < 1.1 * DELETED_ENTRIES_PER_TURN)
   for (let i = 0; i < 100; i++) store.apply(entryOf(`new ${i}`, count + 1), 0)
   clock.advance(10)
-  assert.equal([removed, store.slotEntries(SLOT), discards.isPending(SLOT)], [count - 10, 110, false])
+  assert.equal([store.slotEntries(SLOT), discards.slots.size], [100, 0])
+})
+
+test('a second discard of a slot does not replace the first, and `remove` gets the selected entries', () => {
+  const { clock, store, discards } = filled(4 * DELETED_ENTRIES_PER_TURN)
+  const removed: number[] = []
+  discards.begin(SLOT, { selects: ({ ms }) => ms > 10 })
+  discards.begin(SLOT, { selects: ({ ms }) => ms < 3, remove: ({ ms }) => void removed.push(ms) })
+  clock.advance(10)
+  assert.equal([store.slotEntries(SLOT), removed.sort()], [10, [1, 2]])
+})
+
+test('an entry that is written during a discard stays, even if another slot has a later one', () => {
+  const { clock, store, discards } = filled(3 * LARGE_SLOT_ENTRIES)
+  store.apply(entryOf('', 1_000_000).setKey(Buffer.from('in another slot')), 0)
+  discards.begin(SLOT)
+  for (let i = 0; i < 100; i++) store.apply(entryOf(`new ${i}`, 999_999), 0)
+  clock.advance(10)
+  assert.is(store.slotEntries(SLOT), 100)
 })
 
 test.run()

@@ -9,7 +9,7 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import type { Term } from '../../../src/placement/index.ts'
 import {
-  CopyState,
+  type Copy,
   decodeSlotSet,
   decodeSlotStatus,
   decodeTable,
@@ -38,22 +38,29 @@ const terms: fc.Arbitrary<Term> = fc.record(
     name: fc.constantFrom('jackdaw-0', 'jackdaw-1', ''),
     generation: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
     hasQuorum: fc.boolean(),
+    isProvisional: fc.boolean(),
+    history: fc.constant(term('founder', 1).history),
+  },
+  { noNullPrototype: true },
+)
+
+const copies: fc.Arbitrary<Copy> = fc.record(
+  {
+    term: terms,
+    position: fc.constantFrom(ZERO_STAMP, { ms: 7, counter: 3 }, { ms: 2 ** 47, counter: 0xffff }),
+    isComplete: fc.boolean(),
+    isRestored: fc.boolean(),
   },
   { noNullPrototype: true },
 )
 
 const statuses: fc.Arbitrary<SlotStatus> = fc.record(
-  {
-    term: fc.option(terms),
-    copy: fc.constantFrom(CopyState.None, CopyState.Partial, CopyState.InSync, CopyState.Primary),
-    position: fc.record(
-      { ms: fc.integer({ min: 0, max: 2 ** 47 }), counter: fc.integer({ min: 0, max: 0xffff }) },
-      { noNullPrototype: true },
-    ),
-    watermark: fc.constantFrom(ZERO_STAMP, { ms: 7, counter: 3 }, { ms: 2 ** 47, counter: 0xffff }),
-  },
+  { term: fc.option(terms), copy: fc.option(copies), seenMs: fc.integer({ min: 0, max: 2 ** 47 }) },
   { noNullPrototype: true },
 )
+
+const COPY: Copy = { term: term('a', 4), position: { ms: 9, counter: 1 }, isComplete: true, isRestored: false }
+const STATUS: SlotStatus = { term: term('a', 5), copy: COPY, seenMs: 11 }
 
 function plain(groups: ReadonlyMap<Term, SlotSet>): unknown {
   return [...groups].map(([of, slots]) => [of, [...slots]])
@@ -141,25 +148,21 @@ test('slot statuses survive a round trip, however they are grouped', () => {
 })
 
 test('statuses that differ in only one field are not grouped', () => {
-  const base: SlotStatus = {
-    term: term('a', 5),
-    copy: CopyState.InSync,
-    position: { ms: 9, counter: 1 },
-    watermark: ZERO_STAMP,
-  }
   const few: readonly SlotStatus[] = [
-    base,
-    { ...base, copy: CopyState.Partial },
-    { ...base, position: { ms: 9, counter: 2 } },
-    { ...base, position: { ms: 10, counter: 1 } },
-    { ...base, watermark: { ms: 1, counter: 0 } },
-    { ...base, watermark: { ms: 1, counter: 1 } },
-    { ...base, term: null },
-    { ...base, term: term('b', 5) },
-    { ...base, term: term('a', 6) },
-    { ...base, term: term('a', 5, false) },
-    { ...base, term: term('a', 5, true, 2) },
-    { ...base, term: { ...term('a', 5), counter: 1 } },
+    STATUS,
+    { ...STATUS, copy: null },
+    { ...STATUS, copy: { ...COPY, term: term('b', 4) } },
+    { ...STATUS, copy: { ...COPY, position: { ms: 9, counter: 2 } } },
+    { ...STATUS, copy: { ...COPY, position: { ms: 10, counter: 1 } } },
+    { ...STATUS, copy: { ...COPY, isComplete: false } },
+    { ...STATUS, copy: { ...COPY, isRestored: true } },
+    { ...STATUS, seenMs: 12 },
+    { ...STATUS, term: null },
+    { ...STATUS, term: term('b', 5) },
+    { ...STATUS, term: term('a', 6) },
+    { ...STATUS, term: term('a', 5, false) },
+    { ...STATUS, term: term('a', 5, true, 2) },
+    { ...STATUS, term: { ...term('a', 5), counter: 1 } },
   ]
   const slots = SlotSet.of(few.map((_, slot) => slot))
   const back = decodeSlotStatus(encodeSlotStatus(slots, (slot) => few[slot] as SlotStatus))
@@ -167,13 +170,7 @@ test('statuses that differ in only one field are not grouped', () => {
 })
 
 test('slots with equal statuses form one group', () => {
-  const status: SlotStatus = {
-    term: term('a', 5),
-    copy: CopyState.InSync,
-    position: { ms: 9, counter: 1 },
-    watermark: ZERO_STAMP,
-  }
-  const body = encodeSlotStatus(SlotSet.all(), () => ({ ...status }))
+  const body = encodeSlotStatus(SlotSet.all(), () => ({ ...STATUS }))
   assert.ok(body.length < 2200, `${body.length} bytes`)
   assert.is(countOf(decodeSlotStatus(body)), SLOT_COUNT)
 })
@@ -189,22 +186,10 @@ test('bytes that a later version appends are ignored', () => {
   }
   assert.is(decodeTable(Buffer.concat([encodeTable(table), more])).primaries.size, 1)
   assert.is(decodeSlotSet(Buffer.concat([encodeSlotSet(SlotSet.of([4, 5])), more])).size, 2)
-  const status: SlotStatus = {
-    term: null,
-    copy: CopyState.None,
-    position: { ms: 0, counter: 0 },
-    watermark: ZERO_STAMP,
-  }
-  assert.is(countOf(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => status), more]))), 1)
+  assert.is(countOf(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => STATUS), more]))), 1)
 })
 
 test('a message that is truncated at any byte is malformed', () => {
-  const status: SlotStatus = {
-    term: term('a', 5),
-    copy: CopyState.InSync,
-    position: { ms: 9, counter: 1 },
-    watermark: ZERO_STAMP,
-  }
   const slots = SlotSet.of([1, 2, 3])
   const table = encodeTable({
     version: 1,
@@ -216,7 +201,7 @@ test('a message that is truncated at any byte is malformed', () => {
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
     [table, decodeTable],
     [encodeSlotSet(slots), decodeSlotSet],
-    [encodeSlotStatus(slots, () => status), decodeSlotStatus],
+    [encodeSlotStatus(slots, () => STATUS), decodeSlotStatus],
   ]
   for (const [encoded, decode] of cases) {
     for (let length = 0; length < encoded.length; length++)

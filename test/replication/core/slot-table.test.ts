@@ -1,9 +1,11 @@
 /** The slot table: which term wins, how roles change, and what is published. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import type { Term } from '../../../src/placement/index.ts'
 import { addToGroup, Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { transferred } from '../../support/terms.ts'
 import { term } from '../fakes.ts'
 
 const test = suite('slot table')
@@ -13,10 +15,11 @@ const SLOT = 4711
 class Observer {
   readonly gone = new Set<string>()
   readonly deposedBy: string[] = []
+  readonly histories: string[] = []
   routes = 0
   published = 0
   primariesPublished = 0
-  readonly table = new SlotTable({
+  readonly table: SlotTable = new SlotTable({
     nowMs: () => 0,
     isGone: (name, generation) => this.gone.has(`${name}/${generation}`),
     routesChanged: () => {
@@ -26,8 +29,8 @@ class Observer {
       this.published++
       if (primaries) this.primariesPublished++
     },
-    onDeposed: (slot, by) => this.deposedBy.push(`${slot} by ${by.name}`),
-    onFailover: () => {},
+    onDeposed: (slot, _before, by) => this.deposedBy.push(`${slot} by ${by.name}`),
+    onHistoryChanged: (slot, _before, by) => this.histories.push(`${by.name} in role ${this.table.role(slot)}`),
   })
 
   /** Returns the events since the last call. */
@@ -292,38 +295,12 @@ test('a migrating slot can be taken back', () => {
   assert.ok(table.primaryVersion > version)
 })
 
-test('a failover ends silently if another member turns out to own the slot', () => {
-  const observer = new Observer()
-  const { table } = observer
-  table.beginFailover(SLOT)
-  assert.is(table.role(SLOT), Role.Candidate)
-  assert.not(table.isPrimary(SLOT))
-  assert.ok(table.adopt(SLOT, term('other', 5)))
-  assert.is(table.role(SLOT), Role.None)
-  assert.equal(observer.deposedBy, [], 'the candidate was not the primary')
-})
-
 test('an illegal change of role fails an assertion', () => {
   const { table } = new Observer()
   assert.throws(() => table.beginMigration(SLOT, term('target', 9)), /beginMigration in role None/)
-  table.take(SLOT, term('me', 10))
-  assert.throws(() => table.beginFailover(SLOT), /beginFailover in role Primary/)
-  assert.throws(() => table.cancelFailover(SLOT), /cancelFailover in role Primary/)
 })
 
-test('a cancelled failover leaves the copy and the term unchanged', () => {
-  const { table } = new Observer()
-  table.adopt(SLOT, term('other', 5))
-  table.markInSync(SLOT, term('other', 5))
-  table.beginFailover(SLOT)
-  table.cancelFailover(SLOT)
-  assert.is(table.role(SLOT), Role.None)
-  assert.ok(table.isInSync(SLOT))
-  assert.equal(table.term(SLOT), term('other', 5))
-  assert.ok(table.hasCopy(SLOT))
-})
-
-test('a copy is in sync under one term, and any higher term makes it incomplete', () => {
+test('a copy is in sync under one term, and under no higher one', () => {
   const observer = new Observer()
   const { table } = observer
   table.adopt(SLOT, term('a', 10))
@@ -362,9 +339,9 @@ test('each change of the sync state is published, and nothing else', () => {
   assert.not(table.isInSync(SLOT))
 })
 
-test('a copy exists from its first entry until it is deleted', () => {
+test('a copy exists from its first stream until it is deleted', () => {
   const { table } = new Observer()
-  table.copyReceived(SLOT)
+  table.copyFollows(SLOT, term('a', 10))
   assert.ok(table.hasCopy(SLOT))
   table.adopt(SLOT, term('a', 10))
   table.markInSync(SLOT, term('a', 10))
@@ -401,16 +378,25 @@ test('addToGroup groups slots by key', () => {
   )
 })
 
-test('a copy that every owner had needs no merge after a transfer, but after a crash: the replicas may have crashed too', () => {
-  for (const isCrash of [false, true]) {
-    const { gone, table } = new Observer()
-    table.adopt(SLOT, term('a', 1))
-    table.copyReceived(SLOT)
-    table.markMerged(SLOT, 'any')
-    if (isCrash) gone.add('a/1')
-    table.adopt(SLOT, term('b', 2))
-    assert.is(table.needsMerge(SLOT), isCrash)
-  }
+test('a copy keeps its term and stays complete when it is out of sync, until it misses an entry', () => {
+  const { table } = new Observer()
+  table.adopt(SLOT, term('a', 10))
+  table.markInSync(SLOT, term('a', 10))
+  table.markOutOfSync(SLOT)
+  table.adopt(SLOT, term('b', 11))
+  assert.equal([table.copyTerm(SLOT), table.isCopyComplete(SLOT)], [term('a', 10), true])
+  table.changedCopies.clear()
+  table.copyIncomplete(SLOT)
+  assert.equal([table.isCopyComplete(SLOT), ...table.changedCopies], [false, SLOT])
+})
+
+test('a new history is reported before the primary gives up its role, and a transfer is none', () => {
+  const { histories, table } = new Observer()
+  table.adopt(SLOT, term('a', 1))
+  table.take(SLOT, transferred(term('a', 1), 'me', 2))
+  assert.is(table.failedOverMs(SLOT), Number.NEGATIVE_INFINITY)
+  table.adopt(SLOT, term('b', 3))
+  assert.equal([histories, table.failedOverMs(SLOT)], [[`b in role ${Role.Primary}`], 0])
 })
 
 test.run()

@@ -1,248 +1,224 @@
-/**
- * Failover: when a candidate takes a slot, and what it does if the owner returns or the majority is
- * lost during the fetch.
- */
+/** Failover: when a candidate takes a slot, with which copy, and under which term. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
-import type { Entry } from '../../../src/model/entry.ts'
-import { encodeEntry } from '../../../src/model/entry-codec.ts'
-import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { ZERO_STAMP } from '../../../src/model/version.ts'
-import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.ts'
-import type { Discards } from '../../../src/replication/core/discards.ts'
-import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
-import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
+import { ClusterView, compareTerms, sameHistory, type Term } from '../../../src/placement/index.ts'
+import type { Context } from '../../../src/replication/core/context.ts'
+import { type Copy, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
+import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
-import { MAX_TAKEN_SLOTS } from '../../../src/replication/options.ts'
+import { MAX_TAKEN_SLOTS, MINORITY_WAIT_MS, TICK_MS, TURN_MS } from '../../../src/replication/options.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
+import { LostSlots } from '../../../src/replication/ownership/lost-slots.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
-import { FailoverFetch } from '../../../src/replication/sync/failover-fetch.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
-import { ALL_LIVE, contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
+import type { EvictionPolicy } from '../../../src/store/store.ts'
+import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
+import { forked, term } from '../../support/terms.ts'
+import { ALL_LIVE, contextOf, entry, FakeNetwork, newStore, peer } from '../fakes.ts'
 
 const test = suite('failover')
 
-const SLOT = 7
-const TICK_MS = 50
+const SLOT = slotOf(Buffer.from('k'))
 const NAMES = ['me', 'owner', 'third']
+const OWNER = term('owner', EPOCH_MS - 100_000)
+const START_WAIT_MS = 2000
 
-/**
- * A candidate, a dead owner, and a third member with an incomplete copy. The third member completes
- * the fetch when the test calls `onFetched`.
- */
+function copyAt(agoMs: number, change: Partial<Copy> = {}): Copy {
+  return { term: OWNER, position: { ms: EPOCH_MS - agoMs, counter: 0 }, isComplete: true, isRestored: false, ...change }
+}
+
+interface Setting {
+  /** The copies of the candidate and of the third member. */
+  readonly own?: Copy
+  readonly third?: Copy
+  /** The term that both know. `null` after a restart of all members. */
+  readonly known?: Term | null
+  readonly policy?: EvictionPolicy
+  readonly partition?: Context['partition']
+  /** The slots with that term. All others have a live owner. */
+  readonly slots?: SlotSet
+}
+
+/** A candidate, an owner that is gone and may return, and a third member that takes nothing. */
 class Scene {
   readonly clock = new FakeClock()
   ownerIsGone = true
-  onFetched: (() => void) | null = null
-  readonly taken: number[] = []
-  /** By slot: how many slots had been taken at its last discard. */
-  readonly takenAtDiscard = new Map<number, number>()
-  readonly table = new SlotTable({
-    nowMs: () => 0,
-    isGone: (name) => name === 'owner' && this.ownerIsGone,
-    routesChanged: () => {},
-    publicationChanged: () => {},
-    onDeposed: () => {},
-    onFailover: () => {},
-  })
-  readonly discards: Discards
-  readonly failover: Failover
-  readonly failoverFetch: FailoverFetch
-  readonly found: string[] = []
+  mayReturn = true
+  present = ['me', 'third']
+  readonly lostSlots = new LostSlots()
   readonly logged: object[] = []
-  view = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['owner'], replicas: 1 })
+  readonly context: Context
+  readonly failover: Failover
 
-  /**
-   * `thirdTerm` is the term that the third member reports. If it is given, the copy of the
-   * candidate is not in sync, and that of the third member is better.
-   */
-  constructor(thirdTerm: Term | null = null) {
-    const network = new FakeNetwork(this.clock)
-    const third = network.join(peer('third'))
-    third.handle(CallKind.SlotStatus, (_from, body, respond) => {
-      respond?.(
-        encodeSlotStatus(decodeSlotSet(body), (slot) => ({
-          term: thirdTerm ?? this.table.term(SLOT),
-          copy: slot === SLOT ? CopyState.Partial : CopyState.None,
-          position: later(),
-          watermark: ZERO_STAMP,
-        })),
-      )
+  constructor({ own, third, known = OWNER, policy, partition = 'serve', slots = SlotSet.of([SLOT]) }: Setting) {
+    const { clock, lostSlots } = this
+    const network = new FakeNetwork(clock)
+    const isGone = (name: string): boolean => name === 'owner' && this.ownerIsGone
+    const ignore = (): void => {}
+    const events = { routesChanged: ignore, publicationChanged: ignore, onDeposed: ignore, onHistoryChanged: ignore }
+    const table = new SlotTable({ nowMs: () => 0, isGone, ...events })
+    network.join(peer('third')).handle(CallKind.SlotStatus, (_from, body, respond) => {
+      respond?.(encodeSlotStatus(decodeSlotSet(body), () => ({ term: known, copy: third ?? null, seenMs: EPOCH_MS })))
     })
-    third.handle(CallKind.FetchSlots, (_from, _body, respond) => {
-      this.onFetched = () => respond?.(Buffer.from([1]))
-    })
-    const calls = network.join(peer('me'))
+    const views = new Map<string, ClusterView>()
+    const view = (): ClusterView => {
+      const present = this.present.map((name) => ({ ...peer(name), leaving: false }))
+      const id = this.present.join()
+      if (!views.has(id)) views.set(id, new ClusterView({ ringNames: NAMES, present, confirmedGone: [], replicas: 1 }))
+      return views.get(id) as ClusterView
+    }
     const context = contextOf({
       self: () => peer('me'),
-      clock: this.clock,
-      calls,
+      clock,
+      calls: network.join(peer('me')),
       logger: { ...SILENT, info: (fields) => this.logged.push(fields) },
-      table: this.table,
-      view: () => this.view,
-      members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
+      store: newStore(policy),
+      table,
+      view,
+      partition,
+      startWaitMs: START_WAIT_MS,
+      members: { ...ALL_LIVE, isGone, isAnyAbsent: () => this.mayReturn },
+      mayCopiesReturn: () => this.mayReturn,
     })
-    this.discards = context.discards
+    const streams = new SlotStreams(context)
     const replicas = new Replicas(context, new Evictions(context))
-    third.handle(CallKind.FetchKey, (_from, _body, respond) => {
-      const writer = new ByteWriter(64).u8(1)
-      encodeEntry(writer, entry('k', 'beyond', 9))
-      respond?.(writer.toBuffer())
-    })
-    const watermarks = {
-      beforeTakeover: (slot: number) => this.taken.push(slot),
-      discardBelowWatermark: (slot: number) => this.takenAtDiscard.set(slot, this.taken.length),
-      hasMissedWatermark: () => false,
+    const [volume, lease] = [{ seenMs: () => 0 }, { hasQuorum: () => false }]
+    this.context = context
+    this.failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
+    const live = term('third', 1)
+    for (const slot of SlotSet.all().removeAll(slots)) table.adopt(slot, live)
+    for (const slot of slots) {
+      if (known !== null) table.adopt(slot, known)
+      if (own === undefined) continue
+      table.copyRestored(slot, own.term, own.isComplete)
+      if (!own.isRestored) table.copyFollows(slot, own.term)
+      streams.end(slot, own.position)
     }
-    const merge = (found: Entry, slot: number): 'applied' => {
-      this.found.push(`${slot} ${found.keyBytes()}=${found.valueBytes()}`)
-      return 'applied'
-    }
-    this.failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas: { merge } })
-    this.failover = new Failover(context, {
-      replicas,
-      streams: new SlotStreams(context),
-      watermarks,
-      failoverFetch: this.failoverFetch,
-      lostSlots: { lost: () => {} },
-      lease: { hasQuorum: () => false },
-    })
-    for (let slot = 0; slot < 100; slot++) this.table.adopt(slot, term('owner', 5))
-    for (let slot = 0; slot < SLOT_COUNT; slot++) this.table.copyReceived(slot)
-    if (thirdTerm === null) this.table.markInSync(SLOT, term('owner', 5))
-    for (let i = 0; i < 10 && this.onFetched === null; i++) {
+    if (own !== undefined) context.store.apply(entry('k', 'v', OWNER.ms + 1), 0)
+  }
+
+  /** Returns what the candidate serves after that time. */
+  after(ms: number): 'its copy' | 'an empty slot' | 'nothing' {
+    for (let passedMs = 0; passedMs < ms; passedMs += TICK_MS) {
       this.failover.tick(this.clock.now())
       this.clock.advance(TICK_MS)
     }
+    if (!this.context.table.isPrimary(SLOT)) return 'nothing'
+    return this.context.store.slotEntries(SLOT) > 0 ? 'its copy' : 'an empty slot'
+  }
+
+  get term(): Term {
+    return this.context.table.knownTerm(SLOT)
   }
 }
 
-function later(): { readonly ms: number; readonly counter: number } {
-  return { ms: 9, counter: 0 }
-}
-
-function present(
-  ...names: string[]
-): { readonly name: string; readonly generation: number; readonly leaving: boolean }[] {
-  return names.map((name) => ({ ...peer(name), leaving: false }))
-}
-
-test('if the owner stays away, the slot is taken when the fetch is complete', () => {
-  const scene = new Scene()
-  assert.is(scene.table.role(SLOT), Role.Candidate)
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), Role.Primary)
-  assert.ok(scene.taken.includes(SLOT))
+test('the furthest copy takes over at once, and its history forks at its position', () => {
+  const own = copyAt(10)
+  const scene = new Scene({ own, third: copyAt(11) })
+  assert.is(scene.after(TICK_MS), 'its copy')
+  const { hasQuorum, isProvisional, history } = scene.term
+  assert.equal([hasQuorum, isProvisional, history.source, history.fork], [true, false, peer('owner'), own.position])
+  assert.equal([sameHistory(scene.term, OWNER), scene.lostSlots.lostTotal], [false, 0])
 })
 
-test('a slot is not taken before its copy has discarded the entries that may have been deleted', () => {
-  const scene = new Scene()
-  scene.discards.isPending = (slot) => slot === SLOT
-  scene.onFetched?.()
-  scene.clock.advance(500)
-  assert.is(scene.table.role(SLOT), Role.Candidate)
-  scene.discards.isPending = () => false
-  scene.clock.advance(100)
-  assert.is(scene.table.role(SLOT), Role.Primary)
+test('the candidate yields to a further copy for one turn, and the slot then counts as lost', () => {
+  const scene = new Scene({ own: copyAt(11), third: copyAt(10) })
+  assert.is(scene.after(TURN_MS - 1000), 'nothing')
+  assert.equal([scene.after(2000), scene.lostSlots.lostTotal], ['its copy', 1])
 })
 
-test('no slot discards entries after the first one is taken, whose writes may evict others', () => {
-  const scene = new Scene()
-  scene.takenAtDiscard.clear()
-  scene.taken.length = 0
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.is(scene.takenAtDiscard.get(SLOT), 0)
-  assert.is(Math.max(...scene.takenAtDiscard.values()), 0)
+test('a copy of a replaced history is discarded if entries may be evicted, and used otherwise', () => {
+  const known = forked(term('owner', EPOCH_MS - 5000), OWNER, EPOCH_MS - 6000)
+  for (const [policy, served] of [
+    ['allkeys-lru', 'an empty slot'],
+    ['noeviction', 'its copy'],
+  ] as const) {
+    const scene = new Scene({ own: copyAt(6000), known, policy })
+    assert.equal([scene.after(TURN_MS + 1000), scene.lostSlots.lostTotal], [served, 1])
+  }
 })
 
-test('many slots are taken over several turns', () => {
-  const scene = new Scene()
-  const byTerm = [...scene.table.primariesByTerm().values()].map(({ size }) => size)
-  assert.equal([Math.max(...byTerm), scene.table.primaries], [MAX_TAKEN_SLOTS, SLOT_COUNT - 1])
-})
-
-test('the slots of all turns are in one line of the log', () => {
-  assert.equal(new Scene().logged, [{ slots: SLOT_COUNT - 1, lost: SLOT_COUNT - 1, quorum: true }])
-})
-
-test('a slow copy delays only the slots that it is needed for', () => {
-  const scene = new Scene()
-  assert.is(scene.table.role(SLOT), Role.Candidate)
-  assert.is(scene.table.role(SLOT + 1), Role.Primary)
-  assert.is(scene.taken.length, SLOT_COUNT - 1)
-  assert.not(scene.failoverFetch.isIncomplete(SLOT + 1))
-})
-
-test('after two seconds the slot is taken anyway, and keys are read through until the fetch is complete', () => {
-  const scene = new Scene()
-  scene.clock.advance(2100)
-  assert.is(scene.table.role(SLOT), Role.Primary)
-  assert.ok(scene.failoverFetch.isIncomplete(SLOT))
-  let responded = 0
-  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => responded++)
-  assert.is(responded, 0)
-  scene.clock.advance(10)
-  assert.equal([responded, ...scene.found], [1, '7 k=beyond'])
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.not(scene.failoverFetch.isIncomplete(SLOT))
-  assert.not(scene.failoverFetch.isFetching)
-  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => responded++)
-  assert.is(responded, 2)
-})
-
-test('the fetch ends if an incomplete slot gets another owner', () => {
-  const scene = new Scene()
-  scene.clock.advance(2100)
-  scene.table.adopt(SLOT, term('third', Number.MAX_SAFE_INTEGER))
-  assert.not(scene.failoverFetch.isIncomplete(SLOT))
-  scene.clock.advance(15_000)
-  assert.not(scene.failoverFetch.isFetching)
-})
-
-test('if the owner returns during the fetch, it keeps the slot, and the local copy is out of sync', () => {
-  const scene = new Scene()
+test('an owner that returns during the round keeps its slot', () => {
+  const scene = new Scene({ own: copyAt(10) })
+  scene.failover.tick(scene.clock.now())
   scene.ownerIsGone = false
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), Role.None)
-  assert.ok(sameTerm(scene.table.term(SLOT), term('owner', 5)))
-  assert.not(scene.table.isInSync(SLOT))
-  assert.not(scene.taken.includes(SLOT))
+  assert.equal([scene.after(1000), scene.term], ['nothing', OWNER])
 })
 
-test('a candidate that loses the majority during the fetch starts again', () => {
-  const scene = new Scene()
-  scene.view = new ClusterView({ ringNames: NAMES, present: present('me'), confirmedGone: ['owner'], replicas: 1 })
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), Role.None)
-  for (let i = 0; i < 20; i++) {
-    scene.failover.tick(scene.clock.now())
-    scene.clock.advance(TICK_MS)
+test('a candidate without a majority waits, and takes a minority term', () => {
+  const scene = new Scene({ own: copyAt(10) })
+  scene.present = ['me']
+  assert.is(scene.after(MINORITY_WAIT_MS - TICK_MS), 'nothing')
+  assert.equal([scene.after(1000), scene.term.hasQuorum], ['its copy', false])
+})
+
+test('the term of a partial copy is provisional if entries may not be evicted and a better copy may return', () => {
+  for (const [policy, mayReturn, isProvisional] of [
+    ['noeviction', true, true],
+    ['volatile-lru', true, true],
+    ['noeviction', false, false],
+    ['allkeys-lru', true, false],
+  ] as const) {
+    const scene = Object.assign(new Scene({ own: copyAt(10, { isComplete: false }), policy }), { mayReturn })
+    assert.equal([scene.after(TICK_MS), scene.term.isProvisional], ['its copy', isProvisional], policy)
   }
-  assert.is(scene.table.role(SLOT), Role.Primary)
-  assert.is(scene.table.term(SLOT)?.hasQuorum, false)
 })
 
-test('the candidate does not yield to a better copy whose member believes that the candidate is the owner', () => {
-  const scene = new Scene(term('me', 3))
-  assert.is(scene.table.role(SLOT), Role.Candidate)
-  scene.onFetched?.()
-  scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), Role.Primary)
+test('with `refuse`, such a slot waits until the better copy cannot return, or an operator ends the wait', () => {
+  const ends = [(scene: Scene) => assert.is(scene.failover.force(), 1), (scene: Scene) => (scene.mayReturn = false)]
+  for (const end of ends) {
+    const scene = new Scene({ own: copyAt(10, { isComplete: false }), policy: 'noeviction', partition: 'refuse' })
+    assert.is(scene.after(2 * TURN_MS), 'nothing')
+    end(scene)
+    assert.equal([scene.after(1000), scene.term.isProvisional], ['its copy', false])
+  }
+  assert.is(new Scene({ own: copyAt(10), policy: 'noeviction', partition: 'refuse' }).after(TICK_MS), 'its copy')
 })
 
-test('the candidate yields to a better copy whose member knows that the owner is dead', () => {
-  const scene = new Scene(term('owner', 5))
-  assert.is(scene.onFetched, null)
-  assert.is(scene.table.role(SLOT), Role.None)
+test('a complete copy takes the slot from a live owner only if its term is provisional', () => {
+  for (const isProvisional of [true, false]) {
+    const known = { ...forked(term('third', EPOCH_MS - 5000), OWNER, 0), isProvisional }
+    const scene = new Scene({ own: copyAt(6000), third: copyAt(0, { term: known }), known, policy: 'noeviction' })
+    scene.mayReturn = false
+    assert.is(scene.after(1000), isProvisional ? 'its copy' : 'nothing')
+  }
+})
+
+test('a copy from a volume is served only if it is shown to be current, or all members have responded', () => {
+  const restored = (agoMs: number, policy?: EvictionPolicy): Scene =>
+    new Scene({ own: copyAt(agoMs, { isRestored: true }), known: null, ...(policy && { policy }) })
+  assert.is(restored(1000).after(TICK_MS), 'its copy')
+  assert.is(Object.assign(restored(60_000), { mayReturn: false }).after(TICK_MS), 'its copy')
+  assert.is(Object.assign(restored(1000), { present: ['me'] }).after(START_WAIT_MS + 1000), 'an empty slot')
+  const old = restored(60_000)
+  assert.equal([old.after(START_WAIT_MS - TICK_MS), old.after(TURN_MS + 2000)], ['nothing', 'an empty slot'])
+  const kept = restored(60_000, 'noeviction')
+  assert.is(kept.after(2 * TURN_MS), 'nothing')
+  kept.failover.force()
+  assert.is(kept.after(1000), 'its copy')
+})
+
+test('a slot that is taken back keeps its copy under a higher term', () => {
+  const own = term('me', EPOCH_MS - 9000, false)
+  const known = forked(term('third', EPOCH_MS - 5000), own, EPOCH_MS - 6000)
+  const scene = new Scene({ own: copyAt(0, { term: own }), known })
+  scene.failover.takeBack(SlotSet.of([SLOT]))
+  assert.is(scene.after(0), 'its copy')
+  assert.ok(compareTerms(scene.term, known) > 0)
+})
+
+test('many slots are taken over several turns, under one term and with one line in the log', () => {
+  const scene = new Scene({ own: copyAt(10), slots: SlotSet.all() })
+  const { table } = scene.context
+  const counts = new Set<number>()
+  scene.clock.observer = () => void counts.add(table.primaries)
+  scene.after(TICK_MS)
+  assert.equal([[...counts].find((count) => count > 0), table.primaries], [MAX_TAKEN_SLOTS, SLOT_COUNT])
+  assert.equal([table.primariesByTerm().size, scene.logged], [1, [{ slots: SLOT_COUNT, lost: 0, quorum: true }]])
 })
 
 test.run()

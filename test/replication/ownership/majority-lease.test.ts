@@ -29,7 +29,7 @@ function scene() {
       routesChanged: ignore,
       publicationChanged: ignore,
       onDeposed: ignore,
-      onFailover: () => {},
+      onHistoryChanged: ignore,
     })
     const calls = network.join(peer(name))
     const parts = { self: () => peer(name), clock, calls, table, view: () => view, members }

@@ -2,12 +2,14 @@
  * Routing table broadcast: a table that gossip announces is fetched, through a relay if necessary,
  * until it arrives or the process of its owner ends.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { encodeTable } from '../../../src/replication/core/messages.ts'
+import { TABLE_FETCH_AFTER_MS } from '../../../src/replication/options.ts'
 import { RoutingTableBroadcast } from '../../../src/replication/ownership/routing-table.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
@@ -63,7 +65,11 @@ class Scene {
           replicas: 1,
         }),
     }
-    this.broadcast = new RoutingTableBroadcast(context as unknown as Context, { onOwnerHeard: () => {} })
+    this.broadcast = new RoutingTableBroadcast(
+      context as unknown as Context,
+      { onOwnerHeard: () => {} },
+      { onLateRule: () => {} },
+    )
   }
 
   get knownVersion(): number | undefined {
@@ -96,8 +102,9 @@ test('a table is requested through a relay until it arrives', () => {
 test('a table that arrives while its member counts as dead is read again after a refutation', () => {
   const scene = new Scene()
   scene.version = 3
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
+  scene.clock.advance(TABLE_FETCH_AFTER_MS)
   scene.present = false
-  scene.broadcast.fetch(OTHER, () => {})
   scene.clock.advance(SECOND_MS)
   scene.present = true
   scene.broadcast.onVersionAnnounced(OTHER, 3)

@@ -10,7 +10,7 @@ import { CallKind } from '../../../src/model/call-kind.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
-import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
+import { ClusterView, compareTerms, sameHistory, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { Role } from '../../../src/replication/core/slot-table.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
@@ -102,8 +102,8 @@ class Member {
       delta: () => -1,
       unit: (apply) => apply(),
       dropped: () => {},
-      follow: (_session, under, slots) => {
-        for (const slot of slots) {
+      follow: (_session, under, checks) => {
+        for (const { slot } of checks) {
           table.adopt(slot, under)
           this.#covered.add(slot)
         }
@@ -119,8 +119,6 @@ class Member {
         }
         session.statusChanged()
       },
-      watermarks: () => {},
-      heldCheckpoints: () => {},
       invalidated: () => {},
       complete: (session, under, checks) => {
         for (const { slot } of checks) table.markInSync(slot, under)
@@ -359,7 +357,7 @@ test('a minority term from a clock an hour ahead is replaced by a higher quorum 
   const scene = new Scene()
   const ahead = term('a', scene.a.hybrid.physicalMs() + HOUR_MS, false)
   scene.owning(OF_A, ahead)
-  scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), true)
+  scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), { ...scene.a.table.knownTerm(OF_A[0] as number), hasQuorum: true })
   scene.clock.advance(20)
   for (const slot of OF_A) {
     const now = scene.a.table.term(slot) as Term
@@ -462,7 +460,9 @@ test('a target accepts only slots that are in sync under the term of the offerin
   scene.b.table.markOutOfSync(partial)
   scene.b.table.adopt(foreign, { ...term('c', scene.a.hybrid.current().ms + 10) })
   scene.b.table.markInSync(foreign, scene.b.table.term(foreign) as Term)
-  scene.b.table.beginFailover(own)
+  const ofB = term('b', scene.a.hybrid.current().ms + 10)
+  scene.a.table.adopt(own, ofB)
+  scene.b.table.take(own, ofB)
   assert.equal(offer(scene, SlotSet.of([complete, partial, foreign, own, 16_000])).accepted, [complete])
   scene.b.leaving = true
   assert.equal(offer(scene, SlotSet.of([complete])).accepted, [])
@@ -667,7 +667,7 @@ test('only an announcement with exactly the transferred term ends the migration'
 
 test('replicas stay in sync when a minority term becomes a quorum term', () => {
   const scene = new Scene().owning(OF_A, term('a', new FakeClock().wallMs(), false))
-  scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), true)
+  scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), { ...scene.a.table.knownTerm(OF_A[0] as number), hasQuorum: true })
   scene.clock.advance(20)
   for (const slot of OF_A) {
     assert.is(scene.a.table.role(slot), Role.Primary)
@@ -689,6 +689,19 @@ test('locked slots are transferred after their locks have ended', () => {
   scene.a.table.lockedSlots.delete(locked)
   scene.clock.advance(500)
   assert.equal(scene.roles(scene.a, OF_A), [Role.None])
+})
+
+test('a transfer keeps the history and the rank of each slot', () => {
+  const { ms } = new HybridClock(new FakeClock()).next()
+  const terms = [term('a', ms), term('a', ms - 1), { ...term('a', ms), isProvisional: true }]
+  const scene = new Scene()
+  for (const [i, before] of terms.entries()) scene.owning(OF_A.slice(i, i + 1), before)
+  scene.leave()
+  scene.clock.advance(1000)
+  for (const [i, before] of terms.entries()) {
+    const after = scene.b.table.knownTerm(OF_A[i] as number)
+    assert.equal([after.name, sameHistory(after, before), after.isProvisional], ['b', true, before.isProvisional])
+  }
 })
 
 test.run()

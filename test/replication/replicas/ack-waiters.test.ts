@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
-import { SILENT_MS } from '../../../src/replication/options.ts'
+import { SILENT_MS, VOTE_MS } from '../../../src/replication/options.ts'
 import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
@@ -73,6 +73,10 @@ class Replica {
       this.sender.writeEntry(entry(`big-${i}`, 'v'.repeat(MIB), 1))
       this.sender.flush()
     }
+  }
+
+  vote(): void {
+    this.#receivers.holdAcknowledgements()
   }
 
   /** The replica reports that it had no memory for a write. */
@@ -180,6 +184,52 @@ test('a hinted-handoff replica, which receives every write but is not in sync, c
   const all = primary.await(true)
   primary.clock.advance(10)
   assert.equal([one.results, all.results], [[true], [true]])
+})
+
+test('a partial copy does not confirm a write that the complete copy lacks', () => {
+  for (const [end, results] of [
+    ['release', [true]],
+    ['fallBehind', [false]],
+  ] as const) {
+    const primary = new Primary(2)
+    const [complete, partial] = primary.replicas as [Replica, Replica]
+    partial.is(ReplicaState.Streaming)
+    complete.hold()
+    primary.write()
+    const one = primary.await(false)
+    primary.clock.advance(100)
+    assert.equal(one.results, [])
+    complete[end]()
+    primary.clock.advance(100)
+    assert.equal(one.results, results, end)
+  }
+})
+
+test('a partial copy confirms a write alone if the complete copy is silent or gone', () => {
+  for (const isSilent of [true, false]) {
+    const primary = new Primary(2)
+    const [complete, partial] = primary.replicas as [Replica, Replica]
+    partial.is(ReplicaState.Streaming)
+    complete.hold()
+    primary.write()
+    primary.clock.advance(SILENT_MS + 100)
+    if (isSilent) complete.sender.noteSilence(primary.clock.now())
+    const { results } = primary.await(false)
+    if (!isSilent) complete.sender.close()
+    primary.clock.advance(10)
+    assert.equal(results, [true])
+  }
+})
+
+test('a replica that has voted for a failover confirms nothing for a while', () => {
+  const primary = new Primary(1)
+  primary.replicas[0]?.vote()
+  primary.write()
+  const { results } = primary.await(false)
+  primary.clock.advance(VOTE_MS - 1)
+  assert.equal(results, [])
+  primary.clock.advance(50)
+  assert.equal(results, [true])
 })
 
 test('hasReplica is true while a replica of the slot is reachable', () => {

@@ -30,6 +30,7 @@ const PROGRESS_BYTES = 5 + 6 + 1
 const test = suite('frames')
 
 const STAMP = { ms: 1_767_225_600_123, counter: 45 }
+const CHECKS = [{ slot: 7, digest: { high: 3, low: 4 } }]
 const SLOTS = SlotSet.of([0, 7, 16_383])
 
 const malformed = (error: Error): boolean => error instanceof MalformedError
@@ -52,8 +53,9 @@ const FRAMES: readonly (readonly [string, (frames: FrameWriter) => void])[] = [
   ['entry gone=tombstone @5-6-w', (frames) => frames.entry(tombstone())],
   ['entry = @0-0-', (frames) => frames.entry(entry('', '', 0, 0, ''))],
   ['drop key @1-2-w', (frames) => frames.drop(entry('key', 'a value that does not travel', 1, 2, 'w'), false)],
-  ['follow p/3@9-0!: 0,7,16383 fresh', (frames) => frames.follow(term('p', 9, true, 3), SLOTS, true)],
-  ['follow p/3@9-0?: ', (frames) => frames.follow(term('p', 9, false, 3), new SlotSet(), false)],
+  ['conflict key @1-2-w', (frames) => frames.drop(entry('key', '', 1, 2, 'w'), true)],
+  ['follow p/3@9-0!: 7:3:4 fresh', (frames) => frames.follow(term('p', 9, true, 3), CHECKS, true)],
+  ['follow p/3@9-0?: ', (frames) => frames.follow(term('p', 9, false, 3), [], false)],
   ['unfollow 0,7,16383', (frames) => frames.unfollow(SLOTS)],
   [
     'check p/1@9-0!: 5:4294967295:0,16383:1:2',
@@ -65,7 +67,7 @@ const FRAMES: readonly (readonly [string, (frames: FrameWriter) => void])[] = [
   ],
   ['check p/1@9-0!: 7:none', (frames) => frames.check(term('p', 9), [{ slot: 7, digest: null }])],
   ['check p/1@9-0!: ', (frames) => frames.check(term('p', 9), [])],
-  ['complete p/1@9-0!: 7:3:4', (frames) => frames.complete(term('p', 9), [{ slot: 7, digest: { high: 3, low: 4 } }])],
+  ['complete p/1@9-0!: 7:3:4', (frames) => frames.complete(term('p', 9), CHECKS)],
   ['transfer 4294967295 q/2@9-0!: 0,7,16383', (frames) => frames.transfer(0xffffffff, term('q', 9, true, 2), SLOTS)],
 ]
 

@@ -18,7 +18,6 @@ import {
   heartbeat,
   MESSAGE_HEADER_BYTES,
   NO_PROGRESS,
-  writesIn,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { UNLIMITED } from '../../../src/replication/stream/replica-memory.ts'
@@ -151,17 +150,8 @@ test('a replica that is cut off after any message has whole units', () => {
   }
 })
 
-test('the writes of a unit are found in a backlog, and a unit within a unit is malformed', () => {
-  const frames = new FrameWriter()
-  frames.beginUnit()
-  for (const key of ['a', 'b']) frames.entry(entry(key, 'v', 1, 0))
-  frames.endUnit()
-  frames.entry(entry('c', 'v', 1, 0))
-  const message = frames.finish(1, 1, { ms: 2, counter: 0 }, NO_PROGRESS)
-  assert.equal(
-    Array.from(writesIn(message), (one) => one.keyBytes().toString()),
-    ['a', 'b', 'c'],
-  )
+test('a unit within a unit is malformed', () => {
+  const message = new FrameWriter().finish(1, 1, { ms: 2, counter: 0 }, NO_PROGRESS)
   const nested = Buffer.concat([message.subarray(0, MESSAGE_HEADER_BYTES), Buffer.of(15, 0, 0, 0, 5, 15, 0, 0, 0, 0)])
   assert.throws(
     () => new Session().receivers.received(nested),
@@ -589,7 +579,7 @@ test('a slot is in sync when the replica reports it after the last state frame',
   const { sender, recorder } = session
   sender.setState(5, ReplicaState.Streaming)
   sender.noteStateFrame(SlotSet.of([5]))
-  sender.write((frames) => frames.follow(term('primary', 1), SlotSet.of([5]), false))
+  sender.write((frames) => frames.follow(term('primary', 1), [{ slot: 5, digest: null }], false))
   assert.not(sender.hasReadStateFrame(5))
   session.clock.advance(ACKNOWLEDGED_MS)
   assert.ok(sender.hasReadStateFrame(5))

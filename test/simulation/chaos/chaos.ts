@@ -125,7 +125,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   const fillers = new Fillers(run, plan, verdict)
   const streams = new StreamWatch(verdict)
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
-  const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
+  const data = new DataWatch(run, plan, { timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
   const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
   run.platform.allowsLabels = true
@@ -140,7 +140,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
     started(instance) {
       const stop = instance.node.stop.bind(instance.node)
       instance.node.stop = (ms, done) => {
-        history.ended(timeline.ended(instance))
+        timeline.ended(instance)
         stop(ms, () => {
           timeline.findDivisions()
           done()
@@ -156,11 +156,12 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
       streams.started(instance)
       if (plan.scripts) scripts.started(instance)
     },
+    closing: (instance, done) => (volumes === null ? done() : volumes.closing(instance, done)),
     ended(instance) {
       volumes?.ended(instance)
       ownership.ended(instance)
       writers?.ended(instance)
-      history.ended(timeline.ended(instance))
+      timeline.ended(instance)
       data.ended(instance)
     },
   }

@@ -3,25 +3,21 @@
  * run when an entry is evicted or a copy is deleted, and every `LOOK_MS`.
  */
 import { showAsJson } from '../../../src/collections/index.ts'
-import { compareEntries, creationMs } from '../../../src/model/creation.ts'
 import { Entry, isCollection, NEVER } from '../../../src/model/entry.ts'
-import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
 import { ValueKind } from '../../../src/model/item.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { formatVersion } from '../../../src/model/version.ts'
-import { TOMBSTONE_MS } from '../../../src/node/options.ts'
+import { compareVersions } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
+import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'
-import type { History } from './history/history.ts'
 import type { Plan } from './plan.ts'
 import { isBelieved, type Timeline } from './timeline.ts'
 import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
 import { MAX_UNDER_WAY } from './workloads/clients.ts'
-import { EXPIRING_KEY_CLIENTS, EXPIRING_PREFIX } from './workloads/expiring-keys.ts'
+import { EXPIRING_KEY_CLIENTS } from './workloads/expiring-keys.ts'
 import { MAX_FILLERS_UNDER_WAY } from './workloads/fillers.ts'
-import { FILL_PREFIX } from './workloads/leased-fills.ts'
 
 const LOOK_MS = 250
 /**
@@ -45,17 +41,24 @@ const REST_BYTES = 16 * 1024
 const MAX_TIMERS = 120
 
 export interface DataWatchParts {
-  readonly history: History
   readonly timeline: Timeline
   readonly faults: Faults
   readonly trace: Trace
   readonly verdict: Verdict
 }
 
+/** A member deletes a copy, and does not just empty it for a snapshot. */
+let isDeletingCopy = false
+const { discard } = SlotStreams.prototype
+SlotStreams.prototype.discard = function (slot) {
+  isDeletingCopy = true
+  discard.call(this, slot)
+  isDeletingCopy = false
+}
+
 export class DataWatch {
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #history: History
   readonly #timeline: Timeline
   readonly #faults: Faults
   readonly #trace: Trace
@@ -68,16 +71,11 @@ export class DataWatch {
    * virtual time.
    */
   #lacking = new Map<string, number>()
-  /** Tombstones that a copy has purged, by key and version. */
-  readonly #purged = new Set<string>()
-  /** By key: the ms of the newest entry or tombstone that a full store has removed. */
-  readonly #evictedMs = new Map<string, number>()
   #looking = true
 
   constructor(cluster: Cluster, plan: Plan, parts: DataWatchParts) {
     this.#cluster = cluster
     this.#plan = plan
-    this.#history = parts.history
     this.#timeline = parts.timeline
     this.#faults = parts.faults
     this.#trace = parts.trace
@@ -101,7 +99,6 @@ export class DataWatch {
     }
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
-      if (entry.tombstone) this.#beforePurge(instance, entry, evicted)
       if (evicted) this.#beforeEviction(instance, entry, slot)
       dropped(entry, slot, evicted)
     }
@@ -114,7 +111,7 @@ export class DataWatch {
     }
     const dropSlot = store.dropSlot.bind(store)
     store.dropSlot = (slot, most) => {
-      this.#beforeDrop(instance, slot)
+      if (isDeletingCopy) this.#beforeDrop(instance, slot)
       return dropSlot(slot, most)
     }
   }
@@ -213,7 +210,6 @@ export class DataWatch {
     const key = entry.keyBytes().toString()
     const what = `${name} evicts ${key} of ${entry.ms}-${entry.counter}`
     this.#trace.effect(what)
-    this.#evictedMs.set(key, Math.max(entry.ms, this.#evictedMs.get(key) ?? 0))
     if (!node.internals.replication.isPrimary(slot))
       this.#verdict.broken('only primaries evict', `${what} from slot ${slot}`)
     const policy = this.#plan.evictionPolicy
@@ -221,67 +217,23 @@ export class DataWatch {
     if (isProtected && !entry.tombstone) this.#verdict.broken('policies protect entries', `${what} under ${policy}`)
   }
 
-  #beforePurge({ name }: Instance, entry: Entry, evicted: boolean): void {
-    this.#purged.add(`${entry.keyBytes()} ${formatVersion(entry)}`)
-    const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
-    if (write === undefined || evicted) return
-    const ageMs = Math.round(this.#cluster.clock.now() - write.atMs)
-    if (ageMs < (this.#plan.lifetimes.tombstoneMs ?? TOMBSTONE_MS) - MAX_SKEW_MS)
-      this.#verdict.broken('tombstones live long enough', `${name} purges ${entry.keyBytes()} after ${ageMs} ms`)
-  }
-
   #beforeDrop(instance: Instance, slot: number): void {
-    // A replica that was in sync a moment ago may have crashed since.
-    if (this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
     const nowMs = this.#cluster.clock.now()
+    const lately = { fromMs: nowMs - IN_SYNC_MS, toMs: nowMs }
+    // A replica that was in sync a moment ago may have crashed since, or follow the other side.
+    if (this.#endedMs > lately.fromMs || this.#timeline.disturbances(lately).length > 0) return
     const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
+    // A candidate deletes a copy that it may not use.
+    if (!others.some(({ node }) => node.internals.replication.isPrimary(slot))) return
     // A replica without any room gives up a copy that nobody has replaced, but never the last one.
     const most = this.#plan.full ? 1 : this.#plan.replicas + 1
     const wanted = Math.min(most, others.filter((other) => this.#isWanted(other)).length)
-    for (const entry of entriesOf(instance, slot)) {
-      const copies = others.filter((other) => holds(other, entry)).length
-      // The stream of a deposed primary has brought the entry, and that member still has to merge
-      // it.
-      const isPending = others.some(
-        (other) => other.name === entry.writer && other.node.internals.replication.needsMerge(slot),
-      )
-      if (copies >= wanted || (copies > 0 && isPending) || this.#mayBeForgotten(entry)) continue
-      if (copies === 0 && this.#isOfCrashedMinority(instance, entry)) continue
-      // A full owner leaves out the entries of a merge that its evicted writes may have replaced.
-      if (copies === 0 && this.#plan.full && this.#timeline.isDivided(slot, { fromMs: 0, toMs: nowMs })) continue
+    const copies = others.filter(({ node }) => node.internals.replication.isInSync(slot)).length
+    if (copies < wanted)
       this.#verdict.broken(
         'copies are replaced first',
-        `${instance.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
+        `${instance.name} deletes slot ${slot}, which has ${copies} others`,
       )
-      return
-    }
-  }
-
-  /**
-   * Whether the entry is back from the volume of its writer. "A member that crashes on the smaller
-   * side of a partition loses its writes of that time" (docs/guides/data-on-disk.md).
-   */
-  #isOfCrashedMinority(holder: Instance, entry: Entry): boolean {
-    const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
-    if (write === undefined || !write.isInMinority || write.request.isConfirmed) return false
-    return write.instance !== holder && write.instance.name === holder.name
-  }
-
-  /**
-   * Whether the entry may have expired, been evicted or flushed, or been deleted by a tombstone
-   * that is purged.
-   */
-  #mayBeForgotten(entry: Entry): boolean {
-    const key = entry.keyBytes().toString()
-    if (key.startsWith(EXPIRING_PREFIX) || key.includes(FILL_PREFIX)) return true
-    if (entry.ms <= (this.#evictedMs.get(key) ?? 0)) return true
-    for (const { node } of this.#cluster.instances.values())
-      if (Math.abs(creationMs(entry)) <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd))
-        return true
-    if (this.#plan.lifetimes.tombstoneMs === undefined) return false
-    // A tombstone in the place of a discarded entry is no write of the history.
-    if (entry.tombstone && this.#purged.has(`${key} ${formatVersion(entry)}`)) return true
-    return this.#history.keys.get(key)?.writes.some(({ content }) => content === null) === true
   }
 
   /**
@@ -326,11 +278,11 @@ function entriesOf({ node }: Instance, slot: number): Entry[] {
   return entries
 }
 
-/** The entry itself, or one of its key that wins against it. */
+/** The entry itself, or a later one of its key. */
 function holds({ node }: Instance, entry: Entry): boolean {
   const found = new Entry()
   const key = entry.keyBytes()
-  return node.internals.store.peek(key, 0, key.length, found) && compareEntries(found, entry) >= 0
+  return node.internals.store.peek(key, 0, key.length, found) && compareVersions(found, entry) >= 0
 }
 
 /** Two copies of a hash may have its fields in another order. */

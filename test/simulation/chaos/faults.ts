@@ -20,9 +20,21 @@ export interface Disturbance {
   readonly toMs: number
 }
 
-const DISTURBING: readonly FaultKind[] = ['pause', 'split', 'deaf', 'one-way', 'pair', 'exile', 'storm', 'blackout']
+const DISTURBING: readonly FaultKind[] = [
+  'pause',
+  'split',
+  'deaf',
+  'one-way',
+  'pair',
+  'exile',
+  'sidecar',
+  'storm',
+  'blackout',
+]
 /** The share of exiles in which the member is paused instead of cut off. */
 const PAUSED_EXILES = 0.3
+/** The stall of a member whose sidecar restarts is up to twice as long. */
+const MIN_STALL_MS = 300
 const LOOK_MS = 100
 /** The kubelet restarts a container that has exited after this time. */
 const RESTART_MS = 1000
@@ -48,7 +60,7 @@ export class Faults {
   #moves = 0
   #healed = false
   #stormUntilMs = 0
-  #hadBlackout = false
+  #refusesUntilMs = 0
 
   constructor(cluster: Cluster, plan: Plan, trace: Trace) {
     this.#cluster = cluster
@@ -129,20 +141,10 @@ export class Faults {
   /** Whether a running member is paused, or a cut or a storm is between two of them. */
   get separates(): boolean {
     const instances = [...this.#cluster.instances.values()]
-    if (this.storms) return true
+    if (this.storms || this.#cluster.clock.now() < this.#refusesUntilMs) return true
     return instances.some(
       (from) => from.clock.paused || instances.some((to) => from !== to && this.isCut(from.name, to.name)),
     )
-  }
-
-  /**
-   * Whether the first members run again after a blackout, while others are missing or not ready.
-   */
-  get isRestarting(): boolean {
-    const { instances, platform } = this.#cluster
-    this.#hadBlackout &&=
-      instances.size < platform.replicas || [...instances.values()].some(({ node }) => !node.ready().ok)
-    return this.#hadBlackout
   }
 
   isCut(from: string, to: string): boolean {
@@ -198,7 +200,6 @@ export class Faults {
         })
         break
       case 'blackout':
-        this.#hadBlackout = true
         for (const name of [...this.#cluster.instances.keys()]) this.#cluster.kill(name, true)
         for (let ordinal = 0; ordinal < platform.replicas; ordinal++)
           clock.after(this.#cluster.random.next() * fault.forMs, () => this.#startIfWanted(platform.nameOf(ordinal)))
@@ -235,6 +236,9 @@ export class Faults {
         for (const instance of this.#cluster.instances.values())
           if (victim !== undefined) network.reset(victim.host, instance.host)
         break
+      case 'sidecar':
+        if (victim !== undefined) this.#restartSidecar(victim, fault)
+        break
       case 'storm': {
         const worst = this.#plan.strict.flawless ? 0.1 : 1
         this.#calm(fault.draw * worst)
@@ -256,6 +260,20 @@ export class Faults {
         })
         break
     }
+  }
+
+  /** TCP is reset and refused, gossip passes, and the member stalls for less than a second. */
+  #restartSidecar(victim: Instance, { forMs, secondDraw }: Fault): void {
+    const { clock, instances, network } = this.#cluster
+    this.#pauseFor(victim, MIN_STALL_MS * (1 + secondDraw))
+    for (const { host } of instances.values()) {
+      if (host === victim.host) continue
+      network.refuseConnections(host, victim.host)
+      network.refuseConnections(victim.host, host)
+      network.reset(host, victim.host)
+    }
+    this.#refusesUntilMs = clock.now() + forMs
+    clock.after(forMs, () => network.joinAll())
   }
 
   #pauseFor(instance: Instance, ms: number): void {

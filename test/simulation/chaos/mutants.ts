@@ -22,20 +22,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (members.isGone(name, generation)) unowned',
-        replace: 'if (members.isGone(name, generation) || this.#context.view().isLeaving(name)) unowned',
+        find: 'if (members.isGone(name, generation)) orphaned',
+        replace:
+          'if (members.isGone(name, generation) || (name !== this.#context.self().name && this.#context.view().isLeaving(name))) orphaned',
       },
       {
         file: 'replication/ownership/failover.ts',
-        find: 'const status = round.responses.get(name)?.get(slot)',
-        replace:
-          'const status = this.#context.view().isLeaving(name) ? undefined : round.responses.get(name)?.get(slot)',
-      },
-      {
-        file: 'replication/ownership/failover.ts',
-        find: 'if (known !== null && !this.#isOurs(known) && !members.isGone(known.name, known.generation)) {',
-        replace:
-          'if (known !== null && !this.#isOurs(known) && !this.#context.view().isLeaving(known.name) && !members.isGone(known.name, known.generation)) {',
+        find: 'if (copy !== null) round.offers',
+        replace: 'if (copy !== null && !this.#context.view().isLeaving(name)) round.offers',
       },
     ],
     seed: 9,
@@ -48,12 +42,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: `    const sender = this.#senders.get(peer.name)
     return sender?.peer.generation === peer.generation ? sender : undefined`,
         replace: '    return this.#senders.get(peer.name)',
-      },
-      {
-        file: 'replication/replicas/replicas.ts',
-        find: `    const snapshots = this.#snapshotSenders.get(peer.name)
-    return snapshots?.peer.generation === peer.generation ? snapshots : undefined`,
-        replace: '    return this.#snapshotSenders.get(peer.name)',
       },
       {
         file: 'replication/stream/sender.ts',
@@ -78,7 +66,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs',
+        find: 'known === null && isAnyUnknown && !round.silent && waitedMs < startWaitMs',
         replace: 'false',
       },
       { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
@@ -108,8 +96,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/replication.ts',
-        find: 'this.#replicas.writeDrop(',
-        replace: 'if (!evicted) this.#replicas.writeDrop(',
+        find: 'this.#replicas.writeDrop(entry, slot)',
+        replace: 'if (!evicted) this.#replicas.writeDrop(entry, slot)',
       },
     ],
     seed: 25,
@@ -136,35 +124,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 11,
   },
-  'purge-watermark-ignored': {
-    consequence: 'a copy that was away for longer than tombstones live brings deleted keys back',
-    rewrites: [
-      {
-        file: 'replication/tombstones/purge-watermark.ts',
-        find: 'const purged = watermarks.of(slot)\n',
-        replace: 'const purged = { ms: 0, counter: 0 }\n',
-      },
-    ],
-    seed: 26,
-  },
-  'evicted-keys-not-merged': {
-    consequence: 'a replaced value stays if a full minority has evicted its replacement',
-    rewrites: [{ file: 'replication/tombstones/evicted-keys.ts', find: 'this.#evict(slot, ms, filter)', replace: '' }],
-    file: 'evicted-keys.test.ts',
-    test: 'a value does not stay if the minority has evicted its replacement',
-  },
-  'merge-overtaken-by-eviction': {
-    consequence: 'a replaced value returns if its replacement is evicted while a merge is on its way',
-    rewrites: [
-      {
-        file: 'replication/local-replicas.ts',
-        find: ' || this.#parts.evictedKeys.mayBeReplaced(entry, slot)',
-        replace: '',
-      },
-    ],
-    file: 'evicted-keys.test.ts',
-    test: 'a value does not return if its replacement is evicted while the merge is on its way',
-  },
   'unassigned-copy-deleted-early': {
     consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',
     rewrites: [
@@ -173,6 +132,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'this.#replicas.inSyncForMs(slot, nowMs) >= 0',
         replace: 'nowMs >= 0',
       },
+      { file: 'replication/replicas/replicas.ts', find: '(isLast || !this.#assignedInSync(from))', replace: 'isLast' },
       // The replicas confirm that they are in sync, which alone would hide it.
       {
         file: 'replication/replication.ts',
@@ -180,29 +140,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'done(deletable)',
       },
     ],
-    seed: 19,
-  },
-  'merge-skipped': {
-    consequence: 'entries that only a deposed primary or the replica of a dead one has are lost',
-    rewrites: [
-      {
-        file: 'replication/local-replicas.ts',
-        find: "isRemoved ? 'stale' : this.merge(entry, slot)",
-        replace: "'stale'",
-      },
-    ],
-    seed: 10,
-  },
-  'in-sync-after-any-snapshot': {
-    consequence: 'a copy counts as in sync although it has entries that its primary lacks',
-    rewrites: [
-      {
-        file: 'replication/local-replicas.ts',
-        find: 'this.#isEqual(check) ?? !streams.stale.has(slot)',
-        replace: 'true',
-      },
-    ],
-    seed: 90,
+    seed: 50,
   },
   'replica-evicts': {
     consequence: 'each copy evicts by itself, so a rolling update loses keys and brings deleted ones back',
@@ -218,19 +156,94 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'broken-streams-ignored': {
     consequence: 'a member behind a restarting sidecar keeps serving after its failover',
     rewrites: [{ file: 'replication/ownership/fence.ts', find: 'sinceMs === null && broken >= 2', replace: 'false' }],
-    file: 'failure-times.test.ts',
-    test: 'a member whose streams were reset during a short stall is no second primary',
+    seed: 55,
   },
-  'merge-not-confirmed': {
-    consequence: 'a copy counts as merged before its owner has confirmed that it has the entries',
+  'other-history-kept': {
+    consequence: 'a deposed primary keeps its entries, so they return with the next failover',
+    rewrites: [
+      { file: 'replication/local-replicas.ts', find: '    this.#streams.empty(slot)\n', replace: '' },
+      { file: 'replication/local-replicas.ts', find: 'this.#isEqual(check) ?? true', replace: 'true' },
+    ],
+    seed: 10,
+  },
+  'outdated-copy-takes-over': {
+    consequence: 'after a broken link and a crash, keys have the values from before the link broke',
     rewrites: [
       {
-        file: 'replication/sync/copy-merge.ts',
-        find: '    this.#due.addAll(sent)\n',
-        replace: "    for (const slot of sent) table.markMerged(slot, 'any')\n",
+        file: 'replication/ownership/copy-choice.ts',
+        find: '.filter(({ copy }) => reaches(copy, furthestMs))',
+        replace: '',
       },
     ],
-    seed: 106,
+    seed: 71,
+  },
+  'conflicting-keys-not-sent': {
+    consequence: 'a write or deletion on the smaller side of a partition is undone',
+    rewrites: [
+      {
+        file: 'replication/conflicts/conflicts.ts',
+        find: 'for (const key of keys) this.#evictKey(key, slot)',
+        replace: 'void keys',
+      },
+    ],
+    seed: 26,
+  },
+  'idle-writes-not-logged': {
+    consequence: 'a DEL that found no key on the smaller side is undone',
+    rewrites: [
+      {
+        file: 'cache/execute/operation-runner.ts',
+        find: 'outcome.error === null && this.#isIdleWrite(operation, state)',
+        replace: 'false',
+      },
+    ],
+    seed: 26,
+  },
+  'failed-writes-logged': {
+    consequence: 'a write that failed on the smaller side evicts confirmed ones',
+    rewrites: [
+      { file: 'replication/conflicts/write-log.ts', find: 'this.#isWithholding ? UNACKNOWLEDGED : 0', replace: '0' },
+    ],
+    file: 'conflicts.test.ts',
+    test: 'a write that has failed at an isolated primary is forgotten',
+  },
+  'protected-keys-evicted': {
+    consequence: 'one write on the smaller side deletes a queue that may not be evicted',
+    rewrites: [
+      {
+        file: 'replication/conflicts/conflicts.ts',
+        find: 'isLive ? store.isEvictable(found) : store.evictsAnyKey',
+        replace: 'true',
+      },
+    ],
+    seed: 138,
+  },
+  'partial-copy-wins': {
+    consequence: 'an empty slot of the majority replaces the only copies of keys that may not be evicted',
+    rewrites: [
+      {
+        file: 'replication/ownership/failover.ts',
+        find: '!store.evictsAnyKey && mayReturn && !isForced',
+        replace: 'false',
+      },
+    ],
+    seed: 1263,
+  },
+  'old-volume-served': {
+    consequence: 'after all members have restarted, an old volume takes over, and later writes are lost',
+    rewrites: [
+      {
+        file: 'replication/core/volume.ts',
+        find: 'newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }',
+        replace: 'hybrid.current()',
+      },
+      {
+        file: 'replication/ownership/copy-choice.ts',
+        find: 'compareAges(copy.term, latest) > 0',
+        replace: 'compareAges(copy.term, latest) < 0',
+      },
+    ],
+    seed: 112,
   },
   'increment-retried': {
     consequence: 'an increment whose answer was lost is sent again, and counts twice',
@@ -260,8 +273,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/replication.ts',
-        find: 'if (minority.size === 0) return',
-        replace: 'return',
+        find: 'term.hasQuorum || nowMs - this.#minorityMs >= QUORUM_TERM_AFTER_MS',
+        replace: 'term.hasQuorum',
       },
     ],
     seed: 4,
@@ -269,13 +282,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'every-term-has-quorum': {
     consequence: 'an isolated member takes quorum terms, which later depose the primaries of the majority',
     rewrites: [
-      {
-        file: 'replication/ownership/failover.ts',
-        find: 'this.#takeOver(round, slots, false)',
-        replace: 'this.#takeOver(round, slots, true)',
-      },
+      { file: 'replication/ownership/failover.ts', find: "quorum === 'most' && !round.silent),", replace: 'true),' },
     ],
-    seed: 26,
+    seed: 138,
   },
   'fence-ignored': {
     consequence: 'a member that was suspended answers with values that its successor has replaced',
@@ -319,24 +328,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 59,
-  },
-  'deltas-on-other-versions': {
-    consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
-    rewrites: [
-      {
-        file: 'replication/local-replicas.ts',
-        find: 'if (!isKnown || compareVersions(found, delta) !== 0 || ',
-        replace: 'if (!isKnown || ',
-      },
-      // New copies usually get whole entries, so other versions are rare.
-      {
-        file: 'replication/stream/sender.ts',
-        find: 'if (this.#states[slot] === ReplicaState.InSync) return true',
-        replace: 'return true',
-      },
-    ],
-    seed: 282,
+    seed: 4,
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
@@ -362,12 +354,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'replicas get entries without their tags, and serve invalidated values after a failover',
     rewrites: [{ file: 'model/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
     seed: 131,
-  },
-  'checkpoint-ignored': {
-    consequence:
-      'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
-    rewrites: [{ file: 'replication/ownership/failover.ts', find: ' || table.restored.has(slot) ?', replace: ' ?' }],
-    seed: 176,
   },
   'leases-only-at-primary': {
     consequence: 'a new primary ignores the leases of the old one, so a failover starts a second computation',
@@ -437,46 +423,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'changes.test.ts',
     test: 'a stopped and a crashed member cause resets',
   },
-  'compared-before-tombstones': {
-    consequence: 'replicas lose their in-sync state and get snapshots while many entries expire',
-    rewrites: [{ file: 'replication/replication.ts', find: '    this.#expiryTombstones.flush()\n', replace: '' }],
-    file: 'invalidation.test.ts',
-    test: 'copies are not compared between the end of an entry and its tombstone',
-  },
-  'change-creates-value': {
-    consequence: 'an EXPIRE or INCR on the other side of a partition brings back a deleted value',
-    rewrites: [
-      {
-        file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && behind === null) {',
-        replace: 'if (isLive || behind === null) {',
-      },
-    ],
-    seed: 10,
-  },
-  'absence-trusted': {
-    consequence: 'what a member without a copy derives from a missing key replaces the real value',
-    rewrites: [
-      {
-        file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && behind === null) {',
-        replace: 'if (!isLive) {',
-      },
-    ],
-    seed: 26,
-  },
-  'outdated-change-wins': {
-    consequence: 'the change of an outdated value replaces the confirmed changes of the majority',
-    rewrites: [
-      {
-        file: 'cache/execute/write-basis.ts',
-        find: 'if (behind !== null) setBase(entry, stored, behind)',
-        replace: '',
-      },
-    ],
-    file: 'creation.test.ts',
-    test: 'a change of an old value loses',
-  },
   'repeated-write-undoes': {
     consequence: 'a SET whose response was lost is executed again, and undoes a later write',
     rewrites: [
@@ -497,7 +443,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 23,
+    seed: 71,
   },
   'message-ends-in-unit': {
     consequence: 'a replica shows half of a transaction, and keeps it after a failover',
@@ -510,16 +456,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 1,
   },
-  'tombstones-age-by-cluster-time': {
-    consequence: 'a step of the clocks purges tombstones, and copies discard their entries',
-    rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
-    seed: 33,
-  },
   'stamp-time-steps-back': {
-    consequence: 'after a step back of the clocks, all stamps are alike, and an older volume can win',
+    consequence: 'after a step back of the clocks, all stamps are alike, and an outdated copy takes over',
     rewrites: [{ file: 'model/hybrid-clock.ts', find: 'ms > this.stampMs() + MAX_LEAD_MS', replace: 'false' }],
-    file: 'disks.test.ts',
-    test: 'after a step back of all clocks, the latest volumes still win',
+    file: 'silent-replica.test.ts',
+    test: 'after a step back of all clocks, the silent replica still counts as behind',
   },
   'full-replica-ignored': {
     consequence: 'a primary accepts entries that its replica cannot store, and a rolling update loses them',
@@ -546,7 +487,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
       },
     ],
-    seed: 10,
+    seed: 199,
   },
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',

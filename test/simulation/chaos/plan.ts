@@ -25,6 +25,7 @@ export type FaultKind =
   | 'pair'
   | 'exile'
   | 'reset'
+  | 'sidecar'
   | 'storm'
   | 'jump'
   | 'platform-away'
@@ -86,7 +87,7 @@ export interface Plan {
   readonly pollsReplicas: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
-  /** Clients with transactions in one slot. A merge or a truncated volume could divide them. */
+  /** Clients with transactions in one slot. A partition or a truncated volume could divide them. */
   readonly pairs: boolean
   /** Clients that run scripts. */
   readonly scripts: boolean
@@ -138,6 +139,8 @@ const THREE_PARTS_SEED = 42
 const EXPIRY_SEED = 3
 /** In as many seeds, one link breaks, and later the member at one of its ends crashes. */
 const LINK_SEED = 7
+/** In one of four such seeds, the TCP proxy of a member restarts instead. */
+const SIDECAR_SEED = 55
 /** Three of sixteen seeds have transfers between slots: planned, crashes and mixed. */
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 64 seeds have pairs of keys: two planned and two of crashes, all without volumes. */
@@ -175,6 +178,12 @@ const POLICIES: readonly EvictionPolicy[] = [
   'noeviction',
   'noeviction',
 ]
+/** The same for other stores. The policy decides which copy takes over, and what conflicts do. */
+const AMPLE_POLICIES: readonly EvictionPolicy[] = [
+  ...new Array<EvictionPolicy>(6).fill('allkeys-lhd'),
+  ...new Array<EvictionPolicy>(4).fill('noeviction'),
+  'volatile-lru',
+]
 /** The shares of full plans with a calm gap, and with a database that is not sharded. */
 const CALM_SHARE = 0.35
 const UNSHARDED_SHARE = 0.25
@@ -182,12 +191,12 @@ const UNSHARDED_SHARE = 0.25
 const CALM_SEED = 17
 const UNSHARDED_SEEDS: readonly number[] = [7, 20]
 const UNSHARDED_DATABASE = 1
-/** Longer than members expect a merge, or keep copies that are not assigned to them. */
+/** Longer than members expect another history, or keep copies that are not assigned to them. */
 const CALM_MS = 30_000
 /** The usual time that a rolling update takes for one member. */
 const ROLL_MS = 10_000
-/** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
-const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
+/** An absent member outlives its place on the ring. */
+const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000 }
 /** Short enough that an exile lasts longer than both. */
 const BRIEF: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 2000 }
 const BESIDE_EXILE: readonly FaultKind[] = ['storm', 'reset', 'jump', 'platform-away', 'pair']
@@ -209,7 +218,9 @@ function storageOf(seed: number, random: SeededRandom): Storage {
   return {
     full,
     maxMemoryBytes: full ? FULL_BYTES : AMPLE_BYTES,
-    evictionPolicy: full ? (POLICIES[randomBelow(random, POLICIES.length)] as EvictionPolicy) : 'allkeys-lhd',
+    evictionPolicy: full
+      ? (POLICIES[randomBelow(random, POLICIES.length)] as EvictionPolicy)
+      : (AMPLE_POLICIES[seed % AMPLE_POLICIES.length] as EvictionPolicy),
     unshardedDatabases: isUnsharded ? 1 << UNSHARDED_DATABASE : 0,
     removals: full || isUnsharded,
   }
@@ -268,7 +279,7 @@ export function planOf(seed: number): Plan {
     const fault = kinds[whole(0, kinds.length - 1)] as FaultKind
     const forMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
-    // Three parts and a wrong report can bring back deleted keys (decision 10).
+    // Three parts and a wrong report can bring back deleted keys.
     if (!reportsFailures || nodes > 3 || fault !== 'pair') faults.push(drawn)
   }
   if (exile)
@@ -279,7 +290,15 @@ export function planOf(seed: number): Plan {
       draw: random.next(),
       secondDraw: random.next(),
     })
-  if (link) {
+  if (link && seed % (4 * RARE) === SIDECAR_SEED)
+    faults.push({
+      kind: 'sidecar',
+      atMs: between(2000, 6000),
+      forMs: between(1500, 4000),
+      draw: random.next(),
+      secondDraw: random.next(),
+    })
+  else if (link) {
     // Equal draws select the same member.
     const [draw, brokenMs, crashMs, forMs] = [
       random.next(),
@@ -310,7 +329,7 @@ export function planOf(seed: number): Plan {
     !exile && !blackout && !link && ((storage.full && separate.next() < CALM_SHARE) || seed % 29 === CALM_SEED)
   if (calm) faults = withCalmGap(faults, faults.length === 1 ? 0 : 1 + randomBelow(separate, faults.length - 1), nodes)
   // The entries of a full cluster that may not evict do not fit into fewer members.
-  if (kind === 'planned' && storage.evictionPolicy === 'noeviction')
+  if (kind === 'planned' && storage.full && storage.evictionPolicy === 'noeviction')
     faults = faults.map((fault) => (fault.kind === 'scale-down' ? { ...fault, kind: 'stop' } : fault))
   const mayStartDivided = kind === 'mixed' && seed % KINDS.length !== FULL_MIXED_SEED
   const dividedMs = mayStartDivided && often(0.15) ? between(500, 12_000) : 0
@@ -334,7 +353,7 @@ export function planOf(seed: number): Plan {
     staggerMs: often(0.5) ? 0 : between(0, 600),
     dividedMs,
     blockingPops: often(0.25),
-    partition: often(0.25) && !mayLackQuorum ? 'refuse' : 'serve',
+    partition: often(storage.evictionPolicy === 'noeviction' ? 0.5 : 0.25) && !mayLackQuorum ? 'refuse' : 'serve',
     rejects: REJECT_SEEDS.includes(seed % 7),
     pollsReplicas: seed % POLL_SEEDS === 1,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
@@ -366,7 +385,8 @@ export function describePlan(plan: Plan): string {
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
   const properties = [
     kind,
-    ...(plan.full ? [`full with ${plan.evictionPolicy}`] : []),
+    plan.full ? `full with ${plan.evictionPolicy}` : plan.evictionPolicy,
+    ...(plan.disks ? ['volumes'] : []),
     ...(plan.unshardedDatabases === 0 ? [] : ['unsharded']),
     ...(plan.calm ? ['calm'] : []),
   ]

@@ -6,7 +6,6 @@
  *
  * The watch only reads. It lists the entries of a slot again when the digest has changed.
  */
-import { creationCounter, creationMs } from '../../../src/model/creation.ts'
 import type { Entry } from '../../../src/model/entry.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { compareStamps, formatVersion, type Stamp } from '../../../src/model/version.ts'
@@ -193,5 +192,5 @@ function entriesOf({ node }: Instance, slot: number): Entry[] {
 function hasEndedAt({ node }: Instance, entry: Entry): boolean {
   if (!entry.tombstone && entry.isExpired(node.cache.nowMs)) return true
   const { key, keyStart, keyEnd } = entry
-  return node.internals.store.rules.covers(key, keyStart, keyEnd, creationMs(entry), creationCounter(entry))
+  return node.internals.store.rules.covers(key, keyStart, keyEnd, entry.ms, entry.counter)
 }

@@ -4,11 +4,12 @@
  * what a client may have seen. All times are virtual.
  *
  * A slot becomes divided if its members disagree about it while some of them are separated. It
- * stays divided until all know the same term and no copy needs a merge. A crash alone, or a broken
+ * stays divided until all know the same term and its owner has the keys of the losing side, but at
+ * most for `HEAL_MS` after the separation. A crash alone, or a broken
  * link to a member that has ended, divides nothing.
  */
-import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { sameTerm, type Term } from '../../../src/placement/index.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import type { Term } from '../../../src/placement/index.ts'
 import { MemoryPressure } from '../../../src/replication/memory/memory-pressure.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Disturbance, Faults } from './faults.ts'
@@ -25,27 +26,8 @@ export interface End {
   readonly atMs: number
   /** The members that ran until then, with this one. */
   readonly members: number
-  /** The previous end, if the cluster had not recovered from it. Otherwise `-Infinity`. */
-  readonly unrecoveredMs: number
   /** The slots of which the member had a copy. */
   readonly copies: ReadonlySet<number>
-  /** The slots of which no other member had an equal copy. */
-  readonly soleCopies: ReadonlySet<number>
-}
-
-interface Eviction {
-  readonly instance: Instance
-  readonly atMs: number
-  /** The member reached no other one. */
-  readonly wasIsolated: boolean
-  readonly wasPrimary: boolean
-}
-
-/** A primary has purged a tombstone, or evicted an entry, with the time `stampMs`. */
-interface Purge {
-  readonly instance: Instance
-  readonly atMs: number
-  readonly stampMs: number
 }
 
 /** The times of the slowest and the fastest member, minus virtual time. */
@@ -61,6 +43,8 @@ type Time = 'physical' | 'stamps'
 const LOOK_MS = 100
 /** A failover that began during a separation ends within this time after it. */
 const AFTER_SEPARATION_MS = 500
+/** The sides of a partition agree again within this time after its end. */
+const HEAL_MS = 15_000
 /** Members connect again within this time after a link works again. */
 const RECONNECT_MS = 1500
 /** A member notices within this time that it hears no majority. */
@@ -68,6 +52,11 @@ const MINORITY_MS = 2000
 
 function overlap(one: Span, other: Span): boolean {
   return one.fromMs <= other.toMs && other.fromMs <= one.toMs
+}
+
+/** Whether both are the same term of the same member. */
+export function sameOwner(one: Term | null, other: Term | null): boolean {
+  return one?.ms === other?.ms && one?.counter === other?.counter && one?.name === other?.name
 }
 
 export function seconds(ms: number): string {
@@ -90,11 +79,9 @@ export class Timeline {
   readonly flushes: Span[] = []
   /** A member has started with an empty or an earlier volume. */
   hasLostVolume = false
-  /** By key: which members evicted it, and when. */
-  readonly evictions = new Map<string, Eviction[]>()
-  /** By slot. */
-  readonly purges: Purge[][] = Array.from({ length: SLOT_COUNT }, () => [])
-  /** By slot: from the fault that divided it until the merge. */
+  /** By key: when it was evicted. */
+  readonly evictions = new Map<string, number[]>()
+  /** By slot: from the fault that divided it until its sides agree. */
   readonly divisions: Span[][] = Array.from({ length: SLOT_COUNT }, () => [])
   readonly #cluster: Cluster
   readonly #faults: Faults
@@ -128,49 +115,30 @@ export class Timeline {
     const { replication } = instance.node.internals
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
-      const atMs = this.#cluster.clock.now()
-      const key = entry.keyBytes().toString()
-      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
       if (evicted && !entry.tombstone) {
-        const wasIsolated = this.#faults.sideOf(instance).length === 1
-        const eviction = { instance, atMs, wasIsolated, wasPrimary: replication.isPrimary(slot) }
-        this.evictions.set(key, [...(this.evictions.get(key) ?? []), eviction])
+        const key = entry.keyBytes().toString()
+        this.evictions.set(key, [...(this.evictions.get(key) ?? []), this.#cluster.clock.now()])
       }
       dropped(entry, slot, evicted)
     }
+  }
+
+  slotOf(key: string): number {
+    return slotOf(Buffer.from(key))
   }
 
   gaveUp(slot: number): void {
     this.givenUpMs[slot]?.push(this.#cluster.clock.now())
   }
 
-  /** A process that has left can still write until it ends, so this is called twice for it. */
-  ended(instance: Instance): End {
-    const atMs = this.#cluster.clock.now()
-    const left = this.ends.find((end) => end.instance === instance)
-    const others = this.othersOf(instance)
-    const previousMs = this.ends.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
-    const unrecoveredMs = this.#recoveredMs(previousMs) > atMs ? previousMs : Number.NEGATIVE_INFINITY
+  /** A process that has left ends then, not when it exits. */
+  ended(instance: Instance): void {
+    if (this.hasEnded(instance)) return
     const { store, replication } = instance.node.internals
     const copies = new Set<number>()
-    const soleCopies = new Set<number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
       if (store.slotEntries(slot) > 0 || replication.isInSync(slot)) copies.add(slot)
-      if (store.slotEntries(slot) === 0) continue
-      const digest = digestOf(instance, slot)
-      if (others.every((other) => !offersCopies(other) || digestOf(other, slot) !== digest)) soleCopies.add(slot)
-    }
-    if (left !== undefined) return { ...left, atMs, soleCopies }
-    const end = {
-      instance,
-      atMs,
-      members: others.length + 1,
-      unrecoveredMs,
-      copies,
-      soleCopies,
-    }
-    this.ends.push(end)
-    return end
+    this.ends.push({ instance, atMs: this.#cluster.clock.now(), members: this.othersOf(instance).length + 1, copies })
   }
 
   /** Must be called after each event, because a slot can be divided for less than `LOOK_MS`. */
@@ -197,7 +165,7 @@ export class Timeline {
     // A member that counts on a process that has ended may still give up a spare copy for it.
     const running = [...this.#cluster.instances.values()]
     if (this.ends.some(({ instance }) => running.some((by) => isBelieved(by, instance)))) return
-    // A copy that waits for its merge may have writes that no other one has.
+    // The copies of a losing side are about to be replaced.
     if (this.#divided.size > 0) return
     this.#agreedMs.push(this.#cluster.clock.now())
   }
@@ -206,18 +174,15 @@ export class Timeline {
     return (this.divisions[slot] as Span[]).some((division) => overlap(division, span))
   }
 
-  divisionAt(slot: number, atMs: number): Span | undefined {
-    return this.divisions[slot]?.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs)
-  }
-
   /** Whether the member is in a minority, and has had the time to notice it. */
   isInMinority(instance: Instance): boolean {
     const sinceMs = this.#minoritySinceMs.get(instance) ?? Number.POSITIVE_INFINITY
     return this.#cluster.clock.now() - sinceMs >= MINORITY_MS && !this.#reachesHalf(instance)
   }
 
+  /** Whether members are separated now, and this one is on the larger side. */
   isInMajority(instance: Instance): boolean {
-    return 2 * this.#faults.sideOf(instance).length > this.#cluster.instances.size
+    return this.#faults.separates && 2 * this.#faults.sideOf(instance).length > this.#cluster.instances.size
   }
 
   /** The faults of the network and the pauses that had effects during the span. */
@@ -233,10 +198,10 @@ export class Timeline {
     return beginnings.some((fromMs) => overlap({ fromMs, toMs: this.#recoveredMs(fromMs) }, span))
   }
 
-  /** Whether at most one member at a time was cut off during the span, and no copy was missing. */
-  keptAllButOne(span: Span): boolean {
+  /** Whether one fault has cut off at most one member during the span, and no copy was missing. */
+  cutOffOnlyOne(span: Span): boolean {
     const isWide = this.#wideMs.some((ms) => overlap({ fromMs: ms - LOOK_MS, toMs: ms + RECONNECT_MS }, span))
-    return !isWide && !this.lackedCopies(span)
+    return !isWide && this.disturbances(span).length === 1 && !this.lackedCopies(span)
   }
 
   /** The largest difference between the clocks of members, or step of one, during the span. */
@@ -304,18 +269,18 @@ export class Timeline {
     }
     if (this.#faults.storms || instances.every((one) => this.#faults.sideOf(one).length < instances.length - 1))
       this.#wideMs.push(nowMs)
-    const isDark = this.#faults.isRestarting
     const doubts = instances.some((by) => instances.some((whom) => by !== whom && !isBelieved(by, whom)))
-    if (this.#faults.separates || isDark || (causes.length > 0 && doubts)) this.#separatedMs = nowMs
+    if (this.#faults.separates || (causes.length > 0 && doubts)) this.#separatedMs = nowMs
     const fromMs = Math.min(nowMs - LOOK_MS, ...causes.map((cause) => cause.fromMs))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       let term: Term | null = null
       for (const { node } of instances) term ??= node.internals.replication.term(slot)
       const before = this.#terms[slot] ?? null
       this.#terms[slot] = term
-      const hasMoved = before !== null && !sameTerm(before, term)
+      const hasMoved = before !== null && !sameOwner(before, term)
       const division = this.#divided.get(slot)
-      if (!isDark && !hasMoved && instances.every((instance) => isSettled(instance, slot, term))) {
+      const isOver = nowMs - this.#separatedMs > HEAL_MS
+      if (isOver || (!hasMoved && instances.every((instance) => isSettled(instance, slot, term)))) {
         if (division !== undefined) division.toMs = nowMs
         this.#divided.delete(slot)
       } else if (division === undefined && nowMs - this.#separatedMs <= AFTER_SEPARATION_MS) {
@@ -330,27 +295,15 @@ export class Timeline {
   }
 }
 
-function isSettled({ clock, node }: Instance, slot: number, term: Term | null): boolean {
+function isSettled({ node }: Instance, slot: number, term: Term | null): boolean {
   const { replication } = node.internals
   // A process that has just started knows no term.
-  if (!sameTerm(replication.term(slot) ?? term, term) || replication.needsMerge(slot)) return false
-  // A call to a paused member would make it notice the pause too early.
-  return clock.paused || !replication.hasIncompleteSlots || replication.admission(slot) !== 'fetch'
+  return sameOwner(replication.term(slot) ?? term, term) && !replication.hasConflicts(slot)
 }
 
 function ownsSlots({ node }: Instance): boolean {
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (node.internals.replication.isPrimary(slot)) return true
   return false
-}
-
-/** What a process has read from its volume is of no use before it has joined. */
-export function offersCopies({ node }: Instance): boolean {
-  return node.internals.membership.joined
-}
-
-function digestOf({ node }: Instance, slot: number): string {
-  const { high, low } = node.internals.store.slotDigest(slot)
-  return `${high} ${low}`
 }
 
 /** Whether `by` sees this process of another member as live. */

@@ -21,8 +21,7 @@ export const INVARIANTS = {
   'histories are linearizable': 'while no fault touches a slot, the requests for its keys take effect one at a time',
   'ack=replica survives': 'a write that was acknowledged with ack=replica, or confirmed by WAIT, survives any crash',
   'deleted stays deleted': 'a value that was deleted or replaced does not return, nor does anything derived from it',
-  'tombstones live long enough': 'no tombstone is purged before its time, whatever clocks do, unless memory is short',
-  'values stay whole': 'after a partition, a value has all earlier changes, and all those of one side',
+  'values stay whole': 'after a partition, a value has all acknowledged changes or is missing, unless it is protected',
   'crashes undo little': 'a crash undoes only the last moments, or 3 s if a link to a replica was broken',
   'stale reads keep their limit': 'a read with max-stale has every write that is older than its limit',
   'clients read their own writes': 'a read with max-stale has every write that its member had acknowledged before',
@@ -47,7 +46,7 @@ export const INVARIANTS = {
   'fills are current': 'no value that was computed before a deletion or an invalidation is read after it',
   'near caches are current':
     'no client that tracks or watches its keys keeps an old value for much longer than a second',
-  'copies are replaced first': 'a copy is deleted only after all assigned members have its entries',
+  'copies are replaced first': 'a copy is deleted only after all assigned members are in sync',
   'only primaries evict': 'no member evicts an entry or a tombstone of a slot that it is not the primary of',
   'policies protect entries': 'noeviction evicts no entry, and a volatile policy none without an expiry',
   'stores become full': 'in a full plan, every member evicts before the first fault, or noeviction refuses a write',

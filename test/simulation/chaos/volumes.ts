@@ -51,6 +51,10 @@ export class Volumes {
     this.#disks.started(instance)
   }
 
+  closing(instance: Instance, done: () => void): void {
+    this.#disks.closing(instance, done)
+  }
+
   ended(instance: Instance): void {
     this.#disks.ended(instance)
   }

@@ -97,7 +97,7 @@ export class Changes {
   }
 }
 
-export function isDeletion({ request, write }: Change): boolean {
+function isDeletion({ request, write }: Change): boolean {
   return write === null ? request.command === DEL : write.content === null
 }
 

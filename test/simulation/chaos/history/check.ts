@@ -11,9 +11,9 @@
  * Without exemptions, the order of execution then is a linearization (Herlihy and Wing, 1990). Each
  * missing change needs an exemption of its own. The invariants only name the kind of a violation.
  */
-import type { Exemptions } from '../exemptions.ts'
+import type { Exemptions, Omission } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
-import { seconds, type Timeline } from '../timeline.ts'
+import { type Span, sameOwner, seconds, type Timeline } from '../timeline.ts'
 import type { Invariant, Verdict } from '../verdict.ts'
 import { type Change, Changes, isConfirmed, isFromMissing, type State } from './changes.ts'
 import { DEL, LPOP } from './commands.ts'
@@ -91,7 +91,9 @@ class KeyCheck {
     for (const { request, state } of observations) {
       const seen = { fromMs: request.fromMs - request.maxStaleMs, toMs: request.toMs }
       if (seen.fromMs <= removal.toMs || state.value?.write?.content?.includes(item) !== true) continue
-      if (this.#parts.exemptions.ofReturn(this.#history, removal, seen)) continue
+      const fate = removal.isConfirmed ? 'confirmed' : 'acknowledged'
+      if (this.#parts.exemptions.excuses({ key: this.#history.key, write: removal, seen, missingMs: null, fate }))
+        continue
       const what = `has found ${item} after its removal by #${removal.n}`
       yield { invariant: 'deleted stays deleted', request, what, marked: [removal] }
     }
@@ -120,20 +122,48 @@ class KeyCheck {
     const isReplaced =
       first.knownMs < write.atMs &&
       (this.#changes.accountsOf(before) & first.bit) !== 0n &&
-      !this.#areDeletionsLost(write, first) &&
-      !this.#parts.exemptions.ofSecondExecution(this.#history.slot, first.write as Write, write)
+      !this.#mayHaveMissed(write, first)
     if (request.command.effect !== 'replace' || (!isSame && (isChanged || isReplaced)))
       yield { invariant: 'no phantom writes', request, what: 'was executed twice' }
   }
 
-  /** Whether the key was missing because a crash has undone `first` and its deletions. */
-  #areDeletionsLost(write: Write, first: Change): boolean {
-    if (!write.foundNothing) return false
-    const [history, changes, { request, atMs }] = [this.#history, this.#changes, write]
-    const lack = { history, changes, request, state: changes.before(write), seen: { fromMs: atMs, toMs: atMs } }
-    return changes
+  /** Whether the primary may have missed all changes since the first execution of the write. */
+  #mayHaveMissed(write: Write, first: Change): boolean {
+    const { request, atMs, found } = write
+    if (found !== null && found.atMs > first.atMs) return false
+    const [state, seen] = [this.#changes.before(write), { fromMs: atMs, toMs: atMs }]
+    return this.#changes
       .deletionsUntil(atMs)
-      .every((change) => change.atMs < first.atMs || this.#parts.exemptions.ofLostDeletion({ ...lack, change }))
+      .every(
+        (one) => one.atMs < first.atMs || this.#parts.exemptions.excuses(this.#omission(one, request, state, seen)),
+      )
+  }
+
+  #omission(change: Change, request: Request, { value, atMs }: State, seen: Span): Omission {
+    const { key, requests, writes } = this.#history
+    const { write } = change
+    const missingMs = value === null ? atMs : isFromMissing(value) ? value.base.atMs : Number.NEGATIVE_INFINITY
+    const isWrite = (one: Request): boolean =>
+      one.command.effect !== 'read' && one.fate !== 'refused' && one.said !== 'NOT_CONFIRMED'
+    const isOfMajority = (one: Request, sinceMs: number): boolean => {
+      const own = writes.filter((other) => other.request === one)
+      return own.length > 0 && own.every((other) => other.isInMajority && other.atMs > sinceMs)
+    }
+    return {
+      key,
+      write: write === null ? change.request : { fromMs: change.atMs, toMs: change.atMs },
+      seen,
+      missingMs: missingMs > change.atMs ? missingMs : null,
+      fate: isConfirmed(change) ? 'confirmed' : change.isAcknowledged ? 'acknowledged' : 'failed',
+      writer: write?.instance,
+      isOfMajority: write?.isInMajority === true,
+      isSeenConfirmed: request.isConfirmed,
+      isSeenOnSameSide: request.replicaTerm !== null && sameOwner(request.replicaTerm, write?.term ?? null),
+      wasWritten: ({ fromMs, toMs }, majorityMs) =>
+        requests.some(
+          (one) => isWrite(one) && one.fromMs <= toMs && one.toMs >= fromMs && !isOfMajority(one, majorityMs),
+        ),
+    }
   }
 
   /** Also adds what the request has found to `observations`. */
@@ -167,8 +197,7 @@ class KeyCheck {
       const isOwn = request.maxStaleMs > 0 && change.knownMs >= limitMs && precedes(change.request, request)
       if (change.knownMs >= limitMs && !isLostUpdate && !isOwn) continue
       const seen = { fromMs: isOwn ? Math.max(limitMs, change.request.fromMs) : limitMs, toMs: request.toMs }
-      const lack = { history: this.#history, changes, change, state, seen, request }
-      if (this.#parts.exemptions.ofLack(lack)) continue
+      if (this.#parts.exemptions.excuses(this.#omission(change, request, state, seen))) continue
       const { value } = state
       const found = value === null ? 'no value' : `the value of #${value.request.n}`
       yield {

@@ -4,14 +4,13 @@
  * the version that its request found or wrote. So the check needs no search for an order.
  */
 import type { AckMode } from '../../../../src/cache/operation.ts'
-import { creationCounter, creationMs } from '../../../../src/model/creation.ts'
 import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { keyPrefixOf, type Plan } from '../plan.ts'
-import { type End, offersCopies, type Span, seconds, type Timeline } from '../timeline.ts'
+import { type Span, seconds, type Timeline } from '../timeline.ts'
 import type { Verdict } from '../verdict.ts'
 import { type Command, type Content, contentOf, type KeyType, originOf } from './commands.ts'
 
@@ -55,23 +54,8 @@ export interface Write {
   readonly content: Content | null
   /** The value that the primary had. `null` if the key was missing. */
   readonly found: Write | null
-  /** The primary had neither a value nor a tombstone. */
-  readonly foundNothing: boolean
-  /** The stamp time of the primary, minus virtual time. */
-  readonly clockMs: number
-  /** The primary had been in a minority for some seconds. */
-  readonly isInMinority: boolean
-  /** The primary could reach more than half of the running members. */
+  /** The primary was on the larger side of a partition. */
   readonly isInMajority: boolean
-  /** The primary has found no value, and could not be sure that the key was missing. */
-  readonly isGuess: boolean
-}
-
-/** What the members had of a key when a process ended. */
-export interface Holders {
-  readonly end: End
-  readonly ended: Write
-  readonly others: readonly Write[]
 }
 
 export class KeyHistory {
@@ -80,8 +64,6 @@ export class KeyHistory {
   readonly type: KeyType
   readonly requests: Request[] = []
   readonly writes: Write[] = []
-  /** Only for ends after which no member had the same version. */
-  readonly holders: Holders[] = []
 
   constructor(key: string, type: KeyType) {
     this.key = key
@@ -109,8 +91,8 @@ export class KeyHistory {
     const result = response === null ? '' : ` [${response.reply}] ${response.existed ? response.version : 'missing'}`
     const writes = this.writes
       .filter((write) => write.request === request)
-      .map(({ instance, atMs, version, content, found, isInMinority, isGuess }) => {
-        const by = `${instance.name}${isInMinority ? ' (minority)' : ''}${isGuess ? ' (guess)' : ''}`
+      .map(({ instance, atMs, version, content, found, isInMajority }) => {
+        const by = `${instance.name}${isInMajority ? ' (majority)' : ''}`
         const what = `[${content ?? 'deleted'}] ${formatVersion(version)}`
         return `; ${seconds(atMs)} ${by} wrote ${what} over ${found === null ? 'nothing' : `#${found.request.n}`}`
       })
@@ -157,7 +139,6 @@ export class History {
       const content = contentOf(entry)
       const n = entry.origin === '' ? originOf(content) : Number(entry.origin)
       const version = { ms: entry.ms, counter: entry.counter, writer: entry.writer }
-      const isGuess = !stored?.content && (creationMs(entry) !== entry.ms || creationCounter(entry) !== entry.counter)
       const result = write(entry, slot, ...rest)
       const request = history.requests.findLast((one) => one.n === n)
       const nowMs = this.#cluster.clock.now()
@@ -172,23 +153,9 @@ export class History {
           version,
           content,
           found: stored?.content ? stored : null,
-          foundNothing: stored === null,
-          clockMs: instance.node.cache.nowMs + instance.node.cache.stampLeadMs - nowMs,
-          isInMinority: this.#timeline.isInMinority(instance),
           isInMajority: this.#timeline.isInMajority(instance),
-          isGuess,
         })
       return result
-    }
-  }
-
-  ended(end: End): void {
-    const others = this.#timeline.othersOf(end.instance).filter(offersCopies)
-    for (const history of this.keys.values()) {
-      const ended = end.soleCopies.has(history.slot) ? this.#storedAt(end.instance, history) : null
-      if (ended === null) continue
-      const held = others.flatMap((other) => this.#storedAt(other, history) ?? [])
-      if (!held.includes(ended)) history.holders.push({ end, ended, others: held })
     }
   }
 

@@ -148,8 +148,7 @@ export class Clients {
       if (!instance.accepting || replication.isPrimary(key.slot)) continue
       const { cache, name } = addressOf(instance, key.key)
       const { read } = COMMANDS[key.type]
-      // A copy that waits for its merge has entries of another side.
-      const term = replication.needsMerge(key.slot) ? null : replication.term(key.slot)
+      const term = replication.term(key.slot)
       const message = { ...plain(key, read, AckMode.Local), maxStaleMs: this.#pick(STALE_LIMITS_MS) }
       const answered = (_: number, outcome: Outcome): void =>
         this.#finish(message, this.#record(message, instance, term), 'ok', 'acknowledged', [responseOf(key, outcome)])
@@ -168,7 +167,7 @@ export class Clients {
   /** Deletes a key that was just evicted or is cold, or removes an item that the key once had. */
   #nextRemoval(): Message {
     const { evictions } = this.#parts.timeline
-    const evictedMs = ({ key }: KeyHistory): number => evictions.get(key)?.at(-1)?.atMs ?? 0
+    const evictedMs = ({ key }: KeyHistory): number => evictions.get(key)?.at(-1) ?? 0
     const evicted = this.#keys.filter((key) => evictedMs(key) > 0).sort((a, b) => evictedMs(b) - evictedMs(a))
     const key = this.#pick(evicted.length > 0 && this.#often(0.5) ? evicted.slice(0, EVICTED_KEYS) : this.#keys)
     const items = key.writes.findLast(({ content }) => content !== null)?.content ?? []
@@ -337,6 +336,7 @@ export class Clients {
       this.#parts.trace.effect(`${what} ${response?.version ?? ''}`)
       if (fate === 'acknowledged' || !this.#plan.strict.flawless || through === 'nobody') continue
       if ((said === 'NO_REPLICAS' && isAlone(this.#cluster)) || mayRefuse(this.#plan, said)) continue
+      if (said === 'NOT_CONFIRMED' && this.#parts.exemptions.ofConfirmation(key.key, request)) continue
       const isAboutReplicas = said === 'NOT_CONFIRMED' || said === 'NO_REPLICAS'
       this.#parts.verdict.broken(
         isAboutReplicas ? 'planned changes keep replicas' : 'planned changes lose nothing',

@@ -153,6 +153,7 @@ export class Collections {
       const error = answer?.error
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate, span)
+      if (error?.code === 'NOT_CONFIRMED' && this.#parts.exemptions.ofConfirmation(key, span)) return
       const isAlone = error?.code === 'NO_REPLICAS' && this.#loop.isAlone
       if (this.#plan.strict.flawless && fate !== 'acknowledged' && !isAlone && !mayRefuse(this.#plan, error?.code))
         this.#parts.verdict.broken(

@@ -32,7 +32,7 @@ const TAGS = ['', 'a', 'b']
 /** The maximum number of requests in flight. */
 export const EXPIRING_KEY_CLIENTS = 4
 /** The prefix of their keys. */
-export const EXPIRING_PREFIX = 'fleeting-'
+const EXPIRING_PREFIX = 'fleeting-'
 const TIMEOUT_MS = 8000
 
 interface Written {

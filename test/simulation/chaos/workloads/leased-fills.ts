@@ -205,9 +205,7 @@ export class LeasedFills {
       () =>
         exemptions.ofTiming(LEASE_MS - (both.toMs - both.fromMs), both) ||
         exemptions.ofEviction(leaseKey(Buffer.from(row.key)).toString(), both) ||
-        exemptions.ofUnconfirmed(row.key, one, both) ||
-        ((one.token.writer !== other.token.writer || exemptions.hasEnded(one.token.writer, both)) &&
-          exemptions.ofLoss(row.key, one, both)),
+        exemptions.excuses({ key: row.key, write: one, seen: both, missingMs: both.toMs, fate: 'confirmed' }),
       'one lease at a time',
       `${row.key} has the leases ${formatVersion(one.token)} and ${formatVersion(other.token)}`,
     )
@@ -221,8 +219,7 @@ export class LeasedFills {
       if (!change.isConfirmed || change.version <= Number(value) || change.toMs >= seen.fromMs) continue
       this.#parts.verdict.brokenUnless(
         () =>
-          exemptions.ofReplacement(row.key, change, seen) ||
-          exemptions.ofOrder(row.key, change.fromMs - leasedMs, change),
+          exemptions.ofUndoing(row.key, change, seen) || exemptions.ofOrder(row.key, change.fromMs - leasedMs, change),
         'fills are current',
         `${row.key} has version ${value} of its record after change ${change.version} of ${seconds(change.fromMs)} s`,
       )

@@ -4,7 +4,7 @@
  */
 import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'
-import { NOT_AN_INTEGER, ReplyError } from '../../wire/reply-error.ts'
+import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow, MemberPart, SessionCommand } from '../command.ts'
@@ -28,6 +28,8 @@ const HELP = [
   '    Return the number of keys in <slot> that this member stores.',
   'EVICTIONS',
   '    Return the run ID of each member, and the number of entries that it has evicted.',
+  'FAILOVER TAKEOVER',
+  '    Serve the slots that wait for an absent member, without its entries.',
   'GETKEYSINSLOT <slot> <count>',
   '    Return up to <count> of these keys, at most 10000.',
   'INFO',
@@ -86,6 +88,18 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
     ),
     row('REPORT', -2, PLAIN, 'Returns the same JSON as `GET /cluster`.', '[RANGES]', '0.1.0', report),
     row('EVICTIONS', 2, PLAIN, 'Returns the number of entries that each member has evicted.', '', '0.2.0', evictions),
+    row(
+      'FAILOVER',
+      -2,
+      ['admin', 'noscript', 'stale'],
+      'Serves the slots that wait for an absent member, without its entries. Returns their number.',
+      'TAKEOVER',
+      '0.2.0',
+      ({ args, cache, reply }) => {
+        if (args.count !== 3 || !args.is(2, 'TAKEOVER')) throw new ReplyError(SYNTAX_ERROR)
+        reply.integer(cache.topology.forceFailover())
+      },
+    ),
     row('MYID', 2, PLAIN, 'Returns the ID of this member: the SHA-1 of its name.', '', '3.0.0', ({ cache, reply }) =>
       reply.text(nodeId(cache.topology.self)),
     ),
@@ -173,7 +187,7 @@ function keysInSlot({ args, cache, session, reply }: Call): void {
 function report(call: Call): void {
   const { args, cache } = call
   const withRanges = args.count === 3 && args.is(2, 'RANGES')
-  if (args.count > 2 && !withRanges) throw new ReplyError('ERR syntax error')
+  if (args.count > 2 && !withRanges) throw new ReplyError(SYNTAX_ERROR)
   replyWhen<object>(
     call,
     (done) => cache.topology.report(withRanges, done),

@@ -8,12 +8,12 @@
  * Observers of changes hear of each key when the store applies a rule to it. If the store needs
  * longer than `TAG_RULES_MS` for that, they get a reset.
  */
-import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
-import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
-import type { Context } from '../core/context.ts'
-import type { PeerIdentity } from '../core/peers.ts'
-import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from '../options.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../lib/bytes.ts'
+import { CallKind } from '../model/call-kind.ts'
+import { decodeTagRules, encodeTagRules } from '../model/tags.ts'
+import type { Context } from './core/context.ts'
+import type { PeerIdentity } from './core/peers.ts'
+import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from './options.ts'
 
 /** What one process of a member was sent. */
 interface Progress {

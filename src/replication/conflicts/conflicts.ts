@@ -1,0 +1,310 @@
+/**
+ * Conflicts: what becomes of the writes of a history that has lost, after a partition or a pause.
+ *
+ * Their values are discarded with the copy. The member that has acknowledged them sends their keys
+ * to the owner of the slot, and the owner evicts these keys: its values may be older than a write
+ * that a client relies on. Keys that the eviction policy protects stay as they are.
+ *
+ * Where the members were divided in half, no side is the majority. If the owner has then written
+ * nothing since the histories forked, it says so, and the deposed primary takes the slot back.
+ */
+import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { coalesced } from '../../lib/clock.ts'
+import { CallKind } from '../../model/call-kind.ts'
+import { Entry } from '../../model/entry.ts'
+import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { DATABASES, databaseOf, leaseKey } from '../../model/stored-key.ts'
+import { compareStamps, laterStamp, type Stamp } from '../../model/version.ts'
+import { sameHistory, sameTerm, type Term } from '../../placement/index.ts'
+import type { Context } from '../core/context.ts'
+import { sameProcess } from '../core/peers.ts'
+import {
+  CALL_TIMEOUT_MS,
+  CONFLICT_CALL_BYTES,
+  CONFLICT_CALL_KEYS,
+  MAX_WRITE_LOG_BYTES,
+  SHARED_AFTER_MS,
+  WRITE_LOG_SHARE,
+} from '../options.ts'
+import { MAX_KEY_BYTES, WriteLog, type WrittenKeys } from './write-log.ts'
+
+export interface ConflictParts {
+  /** Evicts an entry of a slot that this member is primary of, in all copies. */
+  readonly evict: (entry: Entry, slot: number) => void
+  /** Makes this member primary again, with the copies that it has. */
+  readonly takeBack: (slots: SlotSet) => void
+}
+
+/** A deposed primary asks whether `term` has had writes since `forkMs`, in ms since 1970. */
+interface Claim {
+  readonly term: Term
+  readonly forkMs: number
+}
+
+/** What one call says about one slot. */
+interface Part {
+  readonly slot: number
+  /** 0 without a claim. */
+  readonly forkMs: number
+  readonly keys: readonly Buffer[] | 'all'
+}
+
+export class Conflicts {
+  /** Keys that were evicted here, and keys whose other value was dropped instead. */
+  evictedTotal = 0
+  droppedTotal = 0
+  readonly log: WriteLog
+  readonly #context: Context
+  readonly #parts: ConflictParts
+  /** No other history can lack the writes before this time, in ms since 1970. */
+  #sharedMs = 0
+  /** By slot with a new history: from which stamp on it may lack writes. Until the turn ends. */
+  readonly #forks = new Map<number, Stamp>()
+  /** By slot: the keys that its owner has not confirmed. */
+  readonly #unsent = new Map<number, WrittenKeys>()
+  readonly #claims = new Map<number, Claim>()
+  /** The last partition has left this member with exactly half of the members. */
+  #wasHalf = false
+  #isSending = false
+  #calls = 0
+  readonly #found = new Entry()
+  readonly #collectSoon: () => void
+
+  constructor(context: Context, parts: ConflictParts) {
+    this.#context = context
+    this.#parts = parts
+    this.log = new WriteLog(() => Math.min(MAX_WRITE_LOG_BYTES, context.store.capacityBytes * WRITE_LOG_SHARE))
+    this.#collectSoon = coalesced(context.clock, 'soon', () => this.#collect())
+    context.calls.handle(CallKind.ConflictingKeys, (_from, body, respond) => respond?.(this.#receive(body)))
+  }
+
+  /** Whether keys of the slot, or of any slot, have yet to reach their owner. */
+  isPending(slot?: number): boolean {
+    if (slot === undefined) return this.#forks.size + this.#unsent.size > 0
+    return this.#forks.has(slot) || this.#unsent.has(slot)
+  }
+
+  /** Whether this member may still take the slot back, and must keep its copy. */
+  isClaimed(slot: number): boolean {
+    return this.#claims.size > 0 && sameTerm(this.#claims.get(slot)?.term ?? null, this.#context.table.term(slot))
+  }
+
+  /** `isCalm`: all members have been in contact for some time. */
+  tick(isCalm: boolean): void {
+    const quorum = this.#context.view().quorum()
+    if (isCalm || quorum !== 'most') this.#wasHalf = quorum === 'half'
+    if (isCalm && this.#forks.size === 0) {
+      this.#sharedMs = this.#context.hybrid.stampMs() - SHARED_AFTER_MS
+      this.log.trim(this.#sharedMs)
+    }
+    this.#send()
+  }
+
+  /** The slot has got a term of another history. Called before this member gives up its role. */
+  onHistoryChanged(slot: number, before: Term, term: Term): void {
+    const { partition, table } = this.#context
+    // The slot returns to the history that this member has written to.
+    if (sameHistory(table.copyTerm(slot) ?? before, term)) return
+    const isDirect = sameProcess(term.history.source, before)
+    const shared = { ms: this.#sharedMs, counter: 0 }
+    const fork = isDirect ? laterStamp(term.history.fork, shared) : shared
+    const writtenMs = this.log.writtenMs(slot)
+    if (writtenMs === 0 || writtenMs < fork.ms) return
+    const earlier = this.#forks.get(slot)
+    if (earlier === undefined || compareStamps(fork, earlier) < 0) this.#forks.set(slot, fork)
+    this.#collectSoon()
+    if (!this.#wasHalf || partition === 'refuse' || !table.isPrimary(slot) || before.isProvisional) return
+    if (isDirect) this.#claims.set(slot, { term, forkMs: fork.ms })
+    else if (sameProcess(before.history.source, term)) this.#claims.set(slot, { term, forkMs: before.history.fork.ms })
+  }
+
+  /**
+   * A rule has arrived after this primary has written entries above its stamp. They may have been
+   * derived from values that the rule covers, so they are removed too. Protected ones are removed
+   * only if `isRequest`: the request for the rule has not been answered yet.
+   */
+  onLateRule(rule: InvalidationRule, isRequest: boolean): void {
+    const { store, table } = this.#context
+    if (store.highestStamp.ms <= rule.ms || rule.ms < this.#sharedMs) return
+    const isCovered = (entry: Entry): boolean =>
+      rule.scope === 'database'
+        ? databaseOf(entry.key, entry.keyStart) === rule.database
+        : rule.prefix.equals(entry.keyBytes().subarray(0, rule.prefix.length))
+    const selects = (entry: Entry): boolean => isCovered(entry) && (isRequest || store.isEvictable(entry))
+    const since = new Map<number, Stamp>()
+    for (const slot of table.primarySet()) if (store.slotNewestMs(slot) > rule.ms) since.set(slot, rule)
+    const written = this.log.keysSince(since, 'all')
+    for (const slot of since.keys()) {
+      // The log lacks the writes of earlier primaries.
+      const keys = table.knownTerm(slot).ms >= rule.ms ? 'all' : (written.get(slot) ?? [])
+      if (keys === 'all') this.#evictAll(slot, selects)
+      else for (const key of keys) this.#evictIf(Buffer.from(key, 'latin1'), slot, selects)
+    }
+  }
+
+  #evictIf(key: Buffer, slot: number, selects: (entry: Entry) => boolean): void {
+    const found = this.#found
+    if (this.#context.store.peek(key, 0, key.length, found, slot) && !found.tombstone && selects(found))
+      this.#parts.evict(found.copy(false), slot)
+  }
+
+  #collect(): void {
+    for (const [slot, keys] of this.log.keysSince(this.#forks)) {
+      const earlier = this.#unsent.get(slot) ?? new Set()
+      this.#unsent.set(slot, keys === 'all' || earlier === 'all' ? 'all' : keys.union(earlier))
+    }
+    for (const slot of this.#forks.keys()) if (!this.#unsent.has(slot)) this.#claims.delete(slot)
+    this.#forks.clear()
+    this.#send()
+  }
+
+  /** Sends one call at a time. What fails is repeated at the next tick. */
+  #send(): void {
+    if (this.#isSending || this.#unsent.size === 0) return
+    const { clock, members, relayedCalls, self, table } = this.#context
+    const slots = SlotSet.of(this.#unsent.keys())
+    const owners = table
+      .owners()
+      .filter((one) => !members.isGone(one.name, one.generation) && slots.copy().retainAll(one.slots).size > 0)
+    // In turn, so that an owner that does not respond does not block the others.
+    const owner = owners[this.#calls++ % owners.length]
+    if (owner === undefined) return
+    const parts = this.#nextParts(slots.retainAll(owner.slots))
+    const done = (_failure: string | null, response: Buffer | null): void => {
+      this.#isSending = false
+      const reader = response === null ? null : new ByteReader(response)
+      const [applied, idle] = reader === null ? [] : [SlotSet.decode(reader), SlotSet.decode(reader)]
+      if (applied !== undefined && idle !== undefined && this.#settle(parts, applied, idle))
+        clock.soon(() => this.#send())
+    }
+    this.#isSending = true
+    if (owner.name === self().name) done(null, this.#receive(encodeParts(parts)))
+    else relayedCalls.call(owner.name, CallKind.ConflictingKeys, encodeParts(parts), CALL_TIMEOUT_MS, done)
+  }
+
+  #nextParts(slots: SlotSet): Part[] {
+    const parts: Part[] = []
+    let [count, bytes] = [0, 0]
+    const isFull = (): boolean => count >= CONFLICT_CALL_KEYS || bytes >= CONFLICT_CALL_BYTES
+    for (const slot of slots) {
+      if (isFull()) break
+      const unsent = this.#unsent.get(slot) as WrittenKeys
+      const keys: Buffer[] = []
+      for (const key of unsent === 'all' ? [] : unsent) {
+        if (isFull()) break
+        keys.push(Buffer.from(key, 'latin1'))
+        count++
+        bytes += key.length
+      }
+      const forkMs = this.isClaimed(slot) ? (this.#claims.get(slot) as Claim).forkMs : 0
+      parts.push({ slot, forkMs, keys: unsent === 'all' ? unsent : keys })
+    }
+    return parts
+  }
+
+  /** Handles the response to `parts`. Returns whether anything was settled. */
+  #settle(parts: readonly Part[], applied: SlotSet, idle: SlotSet): boolean {
+    const takenBack = new SlotSet()
+    for (const { slot, keys } of parts) {
+      if (!applied.has(slot) && !idle.has(slot)) continue
+      if (idle.has(slot) && this.isClaimed(slot)) takenBack.add(slot)
+      this.#claims.delete(slot)
+      const unsent = this.#unsent.get(slot)
+      if (applied.has(slot) && keys !== 'all' && unsent !== 'all')
+        for (const key of keys) unsent?.delete(key.toString('latin1'))
+      const isDone = keys === 'all' ? applied.has(slot) : unsent !== 'all' && unsent?.size === 0
+      if (isDone || takenBack.has(slot)) this.#unsent.delete(slot)
+    }
+    if (takenBack.size > 0) this.#parts.takeBack(takenBack)
+    // These new histories have all writes of this member.
+    for (const slot of takenBack) this.#forks.delete(slot)
+    return applied.size + idle.size > 0
+  }
+
+  /** Responds with the slots whose keys were evicted, and those that the caller may take back. */
+  #receive(body: Buffer): Buffer {
+    const { hybrid, logger, store, table } = this.#context
+    const [applied, idle] = [new SlotSet(), new SlotSet()]
+    const counts = { evicted: -this.evictedTotal, dropped: -this.droppedTotal, wholeSlots: 0 }
+    for (const { slot, forkMs, keys } of decodeParts(body)) {
+      if (!table.isPrimary(slot)) continue
+      if (this.log.writtenMs(slot) < forkMs) {
+        idle.add(slot)
+        continue
+      }
+      applied.add(slot)
+      // The keys enter the log, because this history may lose too.
+      if (keys !== 'all') for (const key of keys) this.#evictKey(key, slot)
+      else {
+        counts.wholeSlots++
+        // The number of dropped writes is unknown.
+        if (!store.evictsAnyKey) this.droppedTotal++
+        this.log.addSlot(slot, hybrid.last)
+        this.#evictAll(slot, (entry) => store.isEvictable(entry))
+      }
+    }
+    counts.evicted += this.evictedTotal
+    counts.dropped += this.droppedTotal
+    if (counts.evicted + counts.dropped + counts.wholeSlots > 0)
+      logger.warn(counts, 'a deposed primary has written keys: evicted here, or its writes are dropped if protected')
+    const writer = new ByteWriter(64)
+    applied.encode(writer)
+    idle.encode(writer)
+    return writer.toBuffer()
+  }
+
+  #evictKey(key: Buffer, slot: number): void {
+    const { conflicted, hybrid, logger, store } = this.#context
+    const found = this.#found
+    this.log.add(key, 0, key.length, slot, hybrid.last)
+    if (databaseOf(key, 0) >= DATABASES) return
+    // A value that is being computed may be older than the write.
+    const lease = store.mayHaveLeases(slot) ? leaseKey(key) : null
+    if (lease !== null && store.peek(lease, 0, lease.length, found, slot)) this.#parts.evict(found.copy(false), slot)
+    const isLive = store.peek(key, 0, key.length, found, slot) && found.isLive(hybrid.physicalMs())
+    const isEvicted = isLive ? store.isEvictable(found) : store.evictsAnyKey
+    if (isLive && isEvicted) this.#parts.evict(found.copy(false), slot)
+    if (!isLive) conflicted(found.setKey(key))
+    if (isEvicted) this.evictedTotal++
+    else this.droppedTotal++
+    logger.debug({ key: key.toString(), isEvicted }, 'a deposed primary has written this key')
+  }
+
+  #evictAll(slot: number, selects: (entry: Entry) => boolean): void {
+    const { discards, table } = this.#context
+    discards.begin(slot, {
+      selects: (entry) => !entry.tombstone && table.isPrimary(slot) && selects(entry),
+      remove: (entry) => {
+        this.evictedTotal++
+        this.#parts.evict(entry, slot)
+      },
+    })
+  }
+}
+
+/** Stands for the number of keys if all keys of the slot are meant. */
+const ALL_KEYS = 0xffff
+
+/** Each part: u16 slot | u48 fork | u16 number of keys | the keys as blocks. */
+function encodeParts(parts: readonly Part[]): Buffer {
+  const writer = new ByteWriter(1024)
+  for (const { slot, forkMs, keys } of parts) {
+    writer.u16(slot).u48(forkMs)
+    writer.u16(keys === 'all' ? ALL_KEYS : keys.length)
+    if (keys !== 'all') for (const key of keys) writer.block(key)
+  }
+  return writer.toBuffer()
+}
+
+/** Throws a `MalformedError`. */
+function decodeParts(body: Buffer): Part[] {
+  const parts: Part[] = []
+  for (const reader = new ByteReader(body); reader.remaining > 0; ) {
+    const [slot, forkMs, count] = [reader.u16() % SLOT_COUNT, reader.u48(), reader.u16()]
+    const keys = count === ALL_KEYS ? 'all' : Array.from({ length: count }, () => reader.block(MAX_KEY_BYTES))
+    parts.push({ slot, forkMs, keys })
+  }
+  return parts
+}

@@ -1,0 +1,157 @@
+/**
+ * Write log: the keys of the latest writes of this member as a primary, with their stamps. It has
+ * no values. A deposed primary needs those that it has acknowledged (`conflicts.ts`).
+ *
+ * The log is a queue of chunks. When the oldest one is removed, only the time of the last write of
+ * each slot remains of it.
+ *
+ *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
+ */
+import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
+import { compareStamps, type Stamp } from '../../model/version.ts'
+import { WRITE_LOG_CHUNK_BYTES } from '../options.ts'
+
+const HEADER_BYTES = 12
+const UNACKNOWLEDGED = 0x8000
+/** No longer key can be stored. */
+export const MAX_KEY_BYTES = 0xffff
+
+interface Chunk {
+  readonly records: ByteWriter
+  /** The milliseconds of its highest stamp. */
+  lastMs: number
+}
+
+/** The keys of one slot, as latin1, or `all` if the log no longer has some of them. */
+export type WrittenKeys = Set<string> | 'all'
+
+export class WriteLog {
+  readonly #maxBytes: () => number
+  /** Oldest first. Never empty. */
+  readonly #chunks: Chunk[] = [{ records: new ByteWriter(), lastMs: 0 }]
+  #spare: ByteWriter | null = null
+  #isWithholding = false
+  /** By slot, in ms since 1970: the last acknowledged write, and the last one without a record. */
+  readonly #writtenMs = new Float64Array(SLOT_COUNT)
+  readonly #unlistedMs = new Float64Array(SLOT_COUNT)
+
+  constructor(maxBytes: () => number) {
+    this.#maxBytes = maxBytes
+  }
+
+  /** Allocates nothing. */
+  add(key: Buffer, start: number, end: number, slot: number, stamp: Stamp): void {
+    if (end - start > MAX_KEY_BYTES) return
+    let chunk = this.#chunks.at(-1) as Chunk
+    if (chunk.records.length + HEADER_BYTES + end - start > WRITE_LOG_CHUNK_BYTES) chunk = this.#beginChunk()
+    encodeStamp(chunk.records.u16(slot | (this.#isWithholding ? UNACKNOWLEDGED : 0)), stamp)
+      .u16(end - start)
+      .raw(key, start, end)
+    if (stamp.ms > chunk.lastMs) chunk.lastMs = stamp.ms
+    if (!this.#isWithholding && stamp.ms > this.writtenMs(slot)) this.#writtenMs[slot] = stamp.ms
+  }
+
+  /** Any key of the slot counts as written. */
+  addSlot(slot: number, { ms }: Stamp): void {
+    this.#writtenMs[slot] = this.#unlistedMs[slot] = Math.max(ms, this.writtenMs(slot))
+  }
+
+  /** Calls `write`. Its keys count as acknowledged only when the returned function is called. */
+  withhold(write: () => void): () => void {
+    if (this.#isWithholding) {
+      write()
+      return () => {}
+    }
+    const first = this.#chunks.at(-1) as Chunk
+    const start = first.records.length
+    this.#isWithholding = true
+    try {
+      write()
+    } finally {
+      this.#isWithholding = false
+    }
+    const last = this.#chunks.at(-1) as Chunk
+    const end = last.records.length
+    return () => {
+      const [from, to] = [this.#chunks.lastIndexOf(first), this.#chunks.lastIndexOf(last)]
+      for (const chunk of this.#chunks.slice(Math.max(0, from), to + 1))
+        this.#acknowledge(chunk.records.view().subarray(chunk === first ? start : 0, chunk === last ? end : undefined))
+    }
+  }
+
+  /** When the slot was last written, in ms since 1970, or 0. */
+  writtenMs(slot: number): number {
+    return this.#writtenMs[slot] as number
+  }
+
+  /** For each slot of `since`: the keys that were written at its stamp or later. O(such writes). */
+  keysSince(
+    since: ReadonlyMap<number, Stamp>,
+    writes: 'acknowledged' | 'all' = 'acknowledged',
+  ): Map<number, WrittenKeys> {
+    const written = new Map<number, WrittenKeys>()
+    let earliestMs = Number.POSITIVE_INFINITY
+    for (const [slot, { ms }] of since) {
+      const unlistedMs = this.#unlistedMs[slot] as number
+      if (unlistedMs > 0 && unlistedMs >= ms) written.set(slot, 'all')
+      else earliestMs = Math.min(earliestMs, ms)
+    }
+    for (const chunk of this.#chunks) {
+      if (chunk.lastMs < earliestMs) continue
+      forEachRecord(chunk, (marked, stamp, key) => {
+        if (marked >= UNACKNOWLEDGED && writes === 'acknowledged') return
+        const slot = marked % UNACKNOWLEDGED
+        const from = since.get(slot)
+        if (from === undefined || compareStamps(stamp, from) < 0) return
+        const keys = written.get(slot) ?? new Set()
+        if (keys !== 'all') written.set(slot, keys.add(key.toString('latin1')))
+      })
+    }
+    return written
+  }
+
+  /** Frees the chunks whose writes are all older than `ms`, since 1970. */
+  trim(ms: number): void {
+    while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastMs < ms) this.#removeOldest()
+  }
+
+  #acknowledge(records: Buffer): void {
+    for (let at = 0; at < records.length; at += HEADER_BYTES + records.readUInt16BE(at + HEADER_BYTES - 2)) {
+      const slot = records.readUInt16BE(at) % UNACKNOWLEDGED
+      records.writeUInt16BE(slot, at)
+      this.#writtenMs[slot] = Math.max(this.writtenMs(slot), records.readUIntBE(at + 2, 6))
+    }
+  }
+
+  #beginChunk(): Chunk {
+    while (this.#chunks.length > 1 && this.#chunks.length * WRITE_LOG_CHUNK_BYTES >= this.#maxBytes())
+      this.#removeOldest()
+    const chunk = { records: this.#spare ?? new ByteWriter(WRITE_LOG_CHUNK_BYTES), lastMs: 0 }
+    this.#spare = null
+    this.#chunks.push(chunk)
+    return chunk
+  }
+
+  #removeOldest(): void {
+    const { records } = this.#chunks.shift() as Chunk
+    for (const reader = new ByteReader(records.view()); reader.remaining > 0; ) {
+      const slot = reader.u16() % UNACKNOWLEDGED
+      const ms = reader.u48()
+      this.#unlistedMs[slot] = Math.max(this.#unlistedMs[slot] as number, ms)
+      // The write may still be acknowledged.
+      this.#writtenMs[slot] = Math.max(this.writtenMs(slot), ms)
+      // The counter, then the key.
+      reader.skip(2)
+      reader.skip(reader.u16())
+    }
+    records.reset()
+    this.#spare = records
+  }
+}
+
+function forEachRecord({ records }: Chunk, visit: (marked: number, stamp: Stamp, key: Buffer) => void): void {
+  for (const reader = new ByteReader(records.view()); reader.remaining > 0; )
+    visit(reader.u16(), decodeStamp(reader), reader.raw(reader.u16()))
+}

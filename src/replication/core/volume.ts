@@ -1,0 +1,90 @@
+/**
+ * Volume: records on disk what each copy is: its term, its position, and whether it is complete.
+ * After a restart, the copies take part in a failover like any others (`ownership/failover.ts`).
+ *
+ * A changed copy is recorded in the same batch as its entries. Positions are recorded every few
+ * seconds and at a stop. In between, the newest entry of a stream shows how far it has got.
+ */
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { CURRENT_ON_DISK_MS, RECORD_COPIES_MS } from '../options.ts'
+import type { SlotStreams } from '../stream/slot-streams.ts'
+import type { Context } from './context.ts'
+import { type Copy, decodeSlotStatus, encodeSlotStatus, type SlotStatus } from './messages.ts'
+import { addToGroup } from './slot-table.ts'
+
+export class Volume {
+  readonly #context: Context
+  readonly #streams: SlotStreams
+  /** `SlotStatus.seenMs` of the earlier process. */
+  #restoredSeenMs = 0
+  #recordedMs = 0
+
+  constructor(context: Context, streams: SlotStreams) {
+    this.#context = context
+    this.#streams = streams
+  }
+
+  /** See `SlotStatus.seenMs`. */
+  seenMs(slot: number): number {
+    return this.#context.table.term(slot) === null ? this.#restoredSeenMs : this.#context.hybrid.stampMs()
+  }
+
+  /** Registers the copies that the store has loaded from disk. An empty copy counts too. */
+  restore(): void {
+    const { hybrid, store, table } = this.#context
+    const { log } = store
+    if (log === null) return
+    const copies = new Array<Copy | null>(SLOT_COUNT).fill(null)
+    for (const statuses of log.copies.map(decodeSlotStatus)) {
+      for (const { seenMs } of statuses.all) this.#restoredSeenMs = Math.max(this.#restoredSeenMs, seenMs)
+      for (let slot = 0; slot < SLOT_COUNT; slot++) {
+        const status = statuses.get(slot)
+        if (status !== undefined) copies[slot] = status.copy
+      }
+    }
+    const byCopy = new Map<Copy | null, SlotSet>()
+    for (const [slot, copy] of copies.entries()) addToGroup(byCopy, copy, slot)
+    for (const slot of byCopy.get(null) ?? []) if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
+    for (const [copy, slots] of byCopy) {
+      if (copy === null) continue
+      // These slots were updated by one stream, which the log has in order.
+      const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
+      const position = newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }
+      hybrid.observe(position)
+      for (const slot of slots) {
+        table.copyRestored(slot, copy.term, copy.isComplete && log.wasIntact)
+        this.#streams.end(slot, position)
+      }
+    }
+    this.#record(SlotSet.all())
+    log.beforeBatch = () => this.#record(table.changedCopies)
+  }
+
+  /** Runs once a second. O(slots). */
+  review(nowMs: number): void {
+    if (nowMs - this.#recordedMs < RECORD_COPIES_MS) return
+    this.#recordedMs = nowMs
+    this.#record(SlotSet.all())
+  }
+
+  /** Records a planned stop. If others stay, only a volume that was written later is current. */
+  onLeft(): void {
+    const { hybrid, self, view } = this.#context
+    const othersStay = [...view().present()].some(({ name, leaving }) => name !== self().name && !leaving)
+    this.#record(SlotSet.all(), othersStay ? hybrid.stampMs() + 2 * CURRENT_ON_DISK_MS : 0)
+  }
+
+  #record(slots: SlotSet, leastSeenMs: number = 0): void {
+    const { discards, store, table } = this.#context
+    if (store.log === null || slots.size === 0) return
+    const statusOf = (slot: number): SlotStatus => ({
+      term: null,
+      copy: discards.slots.has(slot) && !table.isCopyComplete(slot) ? null : this.#streams.copyOf(slot),
+      seenMs: Math.max(leastSeenMs, this.seenMs(slot)),
+    })
+    const record = encodeSlotStatus(slots, statusOf)
+    store.log.writeCopies(record, slots.size === SLOT_COUNT)
+    table.changedCopies.removeAll(slots.copy())
+  }
+}

@@ -1,0 +1,76 @@
+/** The write log: which keys it returns, and when it no longer knows them. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { WriteLog } from '../../../src/replication/conflicts/write-log.ts'
+import { WRITE_LOG_CHUNK_BYTES } from '../../../src/replication/options.ts'
+
+const test = suite('write log')
+
+const [SLOT, OTHER] = [7, 8]
+
+function add(log: WriteLog, key: string, ms: number, counter: number = 0, slot: number = SLOT): void {
+  log.add(Buffer.from(`<${key}>`, 'latin1'), 1, 1 + key.length, slot, { ms, counter })
+}
+
+function since(log: WriteLog, ms: number, counter: number = 0): string[] | 'all' {
+  const keys = log.keysSince(new Map([[SLOT, { ms, counter }]])).get(SLOT) ?? []
+  return keys === 'all' ? keys : [...keys]
+}
+
+function fillChunks(log: WriteLog, chunks: number, ms: number): void {
+  for (let i = 0; i < (chunks * WRITE_LOG_CHUNK_BYTES) / 1000; i++) add(log, 'k'.repeat(1000), ms, 0, OTHER)
+}
+
+test('each key of the slot from a stamp on is returned once', () => {
+  const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
+  for (const [counter, key] of ['before', 'at', '\xff\0', '', 'at'].entries()) add(log, key, 10, counter)
+  add(log, 'of another slot', 11, 0, OTHER)
+  assert.equal(since(log, 10, 1), ['at', '\xff\0', ''])
+  assert.equal([since(log, 11), log.writtenMs(SLOT), log.writtenMs(0)], [[], 10, 0])
+})
+
+test('the whole slot counts as written if the log has lost a key that is asked for', () => {
+  const log = new WriteLog(() => 3 * WRITE_LOG_CHUNK_BYTES)
+  add(log, 'old', 10)
+  fillChunks(log, 2, 15)
+  assert.equal(since(log, 10), ['old'])
+  fillChunks(log, 1, 15)
+  add(log, 'new', 20)
+  assert.equal([since(log, 10), since(log, 11)], ['all', ['new']])
+})
+
+test('`trim` frees only chunks without later writes', () => {
+  const log = new WriteLog(() => Number.POSITIVE_INFINITY)
+  add(log, 'old', 10)
+  fillChunks(log, 2, 15)
+  log.trim(15)
+  assert.equal(since(log, 10), ['old'])
+  log.trim(16)
+  assert.is(since(log, 10), 'all')
+})
+
+test('a slot that was added as a whole counts until its stamp', () => {
+  const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
+  log.addSlot(SLOT, { ms: 10, counter: 0 })
+  assert.equal([since(log, 10), since(log, 11), log.writtenMs(SLOT)], ['all', [], 10])
+})
+
+test('withheld keys enter the log when they are released, with their own bytes and stamps', () => {
+  const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
+  const [key, stamp] = [Buffer.from('held'), { ms: 10, counter: 0 }]
+  const release = log.withhold(() => log.add(key, 0, key.length, SLOT, stamp))
+  key.fill(0)
+  stamp.ms = 99
+  assert.equal([since(log, 0), log.writtenMs(SLOT)], [[], 0])
+  release()
+  assert.equal([since(log, 10), since(log, 11)], [['held'], []])
+})
+
+test('a write that throws does not withhold later ones', () => {
+  const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
+  assert.throws(() => log.withhold(() => JSON.parse('')))
+  add(log, 'later', 10)
+  assert.equal(since(log, 0), ['later'])
+})
+
+test.run()

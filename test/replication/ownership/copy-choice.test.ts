@@ -1,0 +1,85 @@
+/** Copy choice: which copies may take over, and in which order. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Term } from '../../../src/placement/index.ts'
+import type { Copy } from '../../../src/replication/core/messages.ts'
+import { CURRENT_MS, CURRENT_ON_DISK_MS } from '../../../src/replication/options.ts'
+import { chooseCopies, outranks } from '../../../src/replication/ownership/copy-choice.ts'
+import { forked, term, transferred } from '../../support/terms.ts'
+
+const test = suite('copy choice')
+
+const FIRST = term('first', 1000)
+const FORK_MS = 50_000
+const END_MS = 100_000
+const SECOND = forked(term('second', FORK_MS + 500), FIRST, FORK_MS)
+
+function complete(of: Term, ms: number): Copy {
+  return { term: of, position: { ms, counter: 0 }, isComplete: true, isRestored: false }
+}
+
+function partial(of: Term, ms: number): Copy {
+  return { ...complete(of, ms), isComplete: false }
+}
+
+/** The names of the chosen copies, with `outdated` if they are not current. */
+function chosen(copies: Record<string, Copy>, known: Term | null, evictsAnyKey: boolean = true): string {
+  const all = Object.entries(copies).map(([name, copy]) => ({ name, copy }))
+  const [text, reversed] = [all, all.toReversed()].map((given) => {
+    const { offers, isCurrent } = chooseCopies(given, known, evictsAnyKey, (a, b) => a < b)
+    return [...offers.map(({ name }) => name), ...(isCurrent ? [] : ['outdated'])].join(' ')
+  })
+  assert.is(reversed, text, 'the order of the responses matters')
+  return text as string
+}
+
+test('a complete copy comes first, then the further one, then the preferred member', () => {
+  const [near, far] = [complete(FIRST, END_MS - 1), complete(FIRST, END_MS)]
+  assert.is(chosen({ a: partial(FIRST, END_MS + 1), b: near, c: far, d: far }, FIRST), 'c d b a')
+  assert.is(chosen({}, null), '')
+})
+
+test('a copy that has fallen behind is not used, and one from disk may be further behind', () => {
+  for (const [isRestored, mostMs] of [
+    [false, CURRENT_MS],
+    [true, CURRENT_ON_DISK_MS],
+  ] as const) {
+    const a = { ...complete(FIRST, END_MS - mostMs), isRestored }
+    assert.is(chosen({ a, b: partial(FIRST, END_MS) }, FIRST), 'a b')
+    assert.is(chosen({ a, b: partial(FIRST, END_MS + 1) }, FIRST), 'b')
+  }
+})
+
+test('a copy counts after a transfer only if it was current then', () => {
+  const copies = { a: complete(FIRST, END_MS) }
+  assert.is(chosen(copies, transferred(FIRST, 'next', END_MS + 10)), 'a')
+  assert.is(chosen(copies, transferred(FIRST, 'next', END_MS + CURRENT_MS + 1)), '')
+})
+
+test('a copy of a replaced history is not used, however far it is', () => {
+  const a = complete(FIRST, END_MS + 10)
+  assert.is(chosen({ a, b: partial(SECOND, END_MS) }, null), 'b')
+  assert.is(chosen({ a }, SECOND), '')
+})
+
+test('a history of a higher rank leads only if it went on beside the later one', () => {
+  for (const later of [
+    { ...SECOND, hasQuorum: false },
+    { ...SECOND, isProvisional: true },
+  ]) {
+    const b = complete(later, END_MS)
+    assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS), b }, later), 'b')
+    assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS + 1), b }, later), 'a')
+  }
+  assert.not(outranks(complete(FIRST, END_MS), { ...FIRST, hasQuorum: false }), 'the same history')
+})
+
+test('if entries may not be evicted, an outdated complete copy comes before a partial one or none', () => {
+  const a = complete(FIRST, FORK_MS)
+  assert.is(chosen({ a, b: partial(SECOND, END_MS) }, SECOND, false), 'a outdated')
+  assert.is(chosen({ a }, SECOND, false), 'a outdated')
+  assert.is(chosen({ a, b: complete(SECOND, END_MS) }, SECOND, false), 'b')
+  assert.is(chosen({ b: partial(SECOND, END_MS) }, SECOND, false), 'b')
+})
+
+test.run()

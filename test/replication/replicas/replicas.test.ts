@@ -1,0 +1,79 @@
+/** Replicas: when a transfer record is written to their streams. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { slotOf } from '../../../src/model/slot.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
+import { ClusterView } from '../../../src/placement/index.ts'
+import { Evictions } from '../../../src/replication/memory/evictions.ts'
+import { IN_SYNC_MS, TRANSFER_SYNC_MS } from '../../../src/replication/options.ts'
+import { Replicas } from '../../../src/replication/replicas/replicas.ts'
+import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
+import type { ReplicationSender } from '../../../src/replication/stream/sender.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
+import { contextOf, entry, FakeLink, FakeNetwork, newTable, peer, Recorder, term } from '../fakes.ts'
+
+const test = suite('replicas')
+
+const SLOT = slotOf(Buffer.from('k'))
+const NAMES = ['me', 'target', 'slow']
+
+/** A primary whose last write has not reached the replica `slow`. */
+function behind() {
+  const clock = new FakeClock()
+  const present = NAMES.map((name) => ({ ...peer(name), leaving: false }))
+  const view = new ClusterView({ ringNames: NAMES, present, confirmedGone: [], replicas: 2 })
+  const [calls, table] = [new FakeNetwork(clock).join(peer('me')), newTable()]
+  const context = contextOf({ self: () => peer('me'), clock, calls, table, view: () => view })
+  const replicas = new Replicas(context, new Evictions(context))
+  const connect = (name: string) => {
+    replicas.memberPresent(peer(name))
+    const sender = replicas.sender(peer(name)) as ReplicationSender
+    const recorder = new Recorder()
+    const receiver = new ReplicationReceiver(peer('me'), clock, recorder)
+    const link = new FakeLink(clock, peer(name), (message) => receiver.received(message))
+    sender.opened(link)
+    receiver.opened(new FakeLink(clock, peer('me'), (message) => sender.received(message)))
+    return { link, records: () => recorder.events.filter((event) => event.startsWith('transfer')).length }
+  }
+  const [target, slow] = [connect('target'), connect('slow')]
+  clock.advance(10)
+  table.take(SLOT, term('me', 1))
+  replicas.ownershipTaken(term('me', 1), SlotSet.of([SLOT]))
+  clock.advance(50)
+  slow.link.hold()
+  replicas.append(entry('k', 'v', 2), SLOT)
+  const transferTo = (name: string): void => {
+    replicas.writeTransfer(1, term(name, 3), SlotSet.of([SLOT]))
+    clock.advance(10)
+  }
+  return { clock, target, slow, transferTo }
+}
+
+test('the target gets the transfer record once, when all replicas have the last writes', () => {
+  const { clock, target, slow, transferTo } = behind()
+  transferTo('target')
+  assert.is(target.records(), 0)
+  slow.link.release()
+  clock.advance(10)
+  assert.equal([target.records(), slow.records()], [1, 1])
+  clock.advance(TRANSFER_SYNC_MS)
+  assert.equal([target.records(), slow.records()], [1, 1])
+})
+
+test('a replica that does not respond delays a transfer only for a limited time', () => {
+  const { clock, target, transferTo } = behind()
+  transferTo('target')
+  clock.advance(TRANSFER_SYNC_MS)
+  assert.is(target.records(), 1)
+})
+
+test('a new term of the same member does not wait, and a replica that is already late is not waited for', () => {
+  const own = behind()
+  own.transferTo('me')
+  const late = behind()
+  late.clock.advance(IN_SYNC_MS + 100)
+  late.transferTo('target')
+  assert.equal([own.target.records(), late.target.records()], [1, 1])
+})
+
+test.run()

@@ -1,0 +1,164 @@
+/**
+ * All members stop, and start again from their volumes. The furthest complete copy of the latest
+ * term is used, and a volume that cannot be shown to be current is not served. `disks.test.ts` has
+ * power cuts with old, empty and late volumes.
+ */
+import '../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { NodeOptions } from '../../src/node/node.ts'
+import type { Instance } from '../support/cluster.ts'
+import { deleteOf } from '../support/operations.ts'
+import { keysOf, Scene } from '../support/scene.ts'
+
+const test = suite('simulation: volumes')
+
+const [A, B, C] = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
+const [KEPT, CHANGED, DELETED] = [keysOf('kept-', 100), keysOf('changed-', 100), keysOf('deleted-', 100)]
+const SYNCED_MS = 1500
+/** Longer than a member waits for others at its start. */
+const WAITED_MS = 40_000
+
+function filled(node: Partial<NodeOptions>, nodes: number = 3): Scene {
+  const scene = new Scene({ nodes, seed: 1, node }, 'with volumes')
+  scene.setAll(scene.instance(A), [...KEPT, ...CHANGED, ...DELETED], 'old')
+  scene.calm()
+  return scene
+}
+
+function change(scene: Scene, value: string = 'new'): void {
+  const via = scene.members.at(-1) as Instance
+  const deletions = DELETED.map((key) => deleteOf(key))
+  scene.setAll(via, CHANGED, value)
+  scene.write(via, deletions)
+}
+
+function start(scene: Scene, ...names: string[]): void {
+  for (const name of names) scene.start(name)
+}
+
+function hasOldValues(scene: Scene): boolean {
+  return scene.read(scene.instance(A), [...CHANGED, ...DELETED]).includes('old')
+}
+
+function assertNothingLost(scene: Scene): void {
+  scene.untilAgreed()
+  const found = [KEPT, CHANGED, DELETED].map((keys) => scene.read(scene.members[0] as Instance, keys))
+  assert.equal(found, [['old'], ['new'], ['missing']])
+  scene.close()
+}
+
+for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
+  const scenario = (name: string, play: (scene: Scene) => void, nodes: number = 3): void =>
+    test(`${name} (${evictionPolicy})`, () => play(filled({ evictionPolicy }, nodes)))
+
+  /** The current volumes have come late. If keys may be evicted, the slots have started empty. */
+  const assertReturned = (scene: Scene): void => {
+    if (evictionPolicy === 'noeviction') assertNothingLost(scene)
+    else {
+      scene.untilAgreed()
+      assert.not(hasOldValues(scene))
+      scene.close()
+    }
+  }
+
+  scenario('a planned stop of all members at once loses nothing', (scene) => {
+    change(scene)
+    scene.stopInOrder(A, B, C)
+    scene.clock.advance(600_000)
+    start(scene, A, B, C)
+    assertNothingLost(scene)
+  })
+
+  for (const order of [
+    [A, B, C],
+    [C, B, A],
+  ]) {
+    scenario(`members that stop one by one and start in the order ${order} lose nothing`, (scene) => {
+      for (const name of [A, B, C]) {
+        change(scene, name === C ? 'new' : `before the stop of ${name}`)
+        scene.stopInOrder(name)
+      }
+      for (const name of order) {
+        start(scene, name)
+        scene.clock.advance(10_000)
+      }
+      assertNothingLost(scene)
+    })
+  }
+
+  for (const apartMs of [300, 2000, 3400]) {
+    scenario(`restarts of all members that overlap by all but ${apartMs} ms lose nothing`, (scene) => {
+      change(scene)
+      let restarted = 0
+      for (const name of [A, B, C]) {
+        scene.stop(name, () => {
+          start(scene, name)
+          restarted++
+        })
+        scene.clock.advance(apartMs)
+      }
+      scene.runUntil(() => restarted === 3, 120_000, 'the restarts', 100)
+      assertNothingLost(scene)
+    })
+  }
+
+  scenario(
+    'a single member loses nothing in a planned stop, and nothing that was synced in a power cut',
+    (scene) => {
+      change(scene, 'first')
+      scene.stopInOrder(A)
+      start(scene, A)
+      scene.untilAgreed(5000)
+      assert.equal(scene.read(scene.instance(A), CHANGED), ['first'])
+      change(scene)
+      scene.clock.advance(SYNCED_MS)
+      scene.kill(A)
+      scene.clock.advance(600_000)
+      start(scene, A)
+      assertNothingLost(scene)
+    },
+    1,
+  )
+
+  scenario('a power cut of all members loses nothing that was synced, although one never returns', (scene) => {
+    change(scene)
+    scene.clock.advance(SYNCED_MS)
+    for (const name of [A, B, C]) scene.kill(name)
+    scene.clock.advance(600_000)
+    start(scene, B, C)
+    assertNothingLost(scene)
+  })
+
+  for (const how of ['one by one', 'together']) {
+    scenario(`the volumes of a majority that has stopped ${how} are not served without the last member`, (scene) => {
+      if (how === 'together') scene.stopInOrder(A, B)
+      else for (const name of [A, B]) scene.stopInOrder(name)
+      change(scene)
+      scene.clock.advance(SYNCED_MS)
+      scene.kill(C)
+      start(scene, A, B)
+      for (const ms of [1000, WAITED_MS]) {
+        scene.clock.advance(ms)
+        assert.not(hasOldValues(scene), `after ${ms} ms`)
+      }
+      start(scene, C)
+      assertReturned(scene)
+    })
+  }
+
+  scenario('the volume of one member of three is not served', (scene) => {
+    scene.kill(A)
+    scene.clock.advance(5000)
+    change(scene)
+    scene.clock.advance(SYNCED_MS)
+    for (const name of [B, C]) scene.kill(name)
+    start(scene, A)
+    scene.clock.advance(WAITED_MS)
+    assert.not(hasOldValues(scene))
+    start(scene, B, C)
+    assertReturned(scene)
+  })
+}
+
+test.run()

@@ -1,0 +1,23 @@
+/** Terms for tests. */
+import type { Term } from '../../src/placement/index.ts'
+
+/** A term that begins a history of its own with an empty slot. */
+export function term(name: string, ms: number, hasQuorum: boolean = true, generation: number = 1): Term {
+  const stamp = { ms, counter: 0 }
+  const history = { ...stamp, founder: name, source: null, fork: stamp, baseMs: stamp.ms }
+  return { ...stamp, name, generation, hasQuorum, isProvisional: false, history }
+}
+
+/** `first`, as the term of a failover with a copy that has followed `source` until `forkMs`. */
+export function forked(first: Term, source: Term, forkMs: number): Term {
+  const { name, generation } = source
+  return {
+    ...first,
+    history: { ...first.history, source: { name, generation }, fork: { ms: forkMs, counter: 0 }, baseMs: forkMs },
+  }
+}
+
+/** The term after a transfer, which continues the history of `before`. */
+export function transferred(before: Term, name: string, ms: number): Term {
+  return { ...before, name, ms, from: { name: before.name, generation: before.generation } }
+}
