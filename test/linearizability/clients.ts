@@ -7,23 +7,34 @@
  *
  * Many concurrent writes of one key can explain almost any result. So a further client sends pairs
  * to keys of its own: it replaces a value, changes it a little later without waiting, and reads it.
+ *
+ * Each queue (`queue.ts`) has one waiting client at each member, so it is used on both sides of a
+ * partition.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Process } from '../support/processes.ts'
 import { elementsOf, RawClient } from '../support/raw-resp.ts'
 import { until } from '../support/until.ts'
 import { isRead, nowUs, type Operation } from './history.ts'
+import { SCRIPTS, scriptCall } from './queue.ts'
 
 const KEYS = 8
 const PAIR_KEYS = 48
+const QUEUES = 4
 const WAITING_CLIENTS = 4
 const PAUSE_MS = 5
+const QUEUE_PAUSE_MS = 25
 /**
  * The search is exponential in the number of concurrent operations of a key. So the timer leaves
  * `SPREAD_MS` between the requests of a key that does not respond, and stops at `MAX_OPEN`.
  */
 const SPREAD_MS = 300
 const MAX_OPEN = 10
+/**
+ * A write of unknown outcome is concurrent with all later operations. While a key has this many
+ * open or unknown writes, it only gets reads. A queue allows fewer, because nothing overwrites it.
+ */
+const MAX_UNDECIDED = { key: 8, queue: 6 }
 /** Increments of one argument never reach the next one, so each value has one origin. */
 const ARGUMENT_STEP = 100_000
 
@@ -48,10 +59,11 @@ const COMMANDS: Record<string, readonly [weight: number, words: (key: string, ar
   HGET: [1, (key) => ['HGET', key, 'field']],
   script: [2, (key, argument) => ['EVAL', SWAP, '1', key, argument]],
 }
-const DRAWN = Object.entries(COMMANDS).flatMap(([name, [weight]]) => Array.from({ length: weight }, () => name))
+const DRAWN = byWeight(COMMANDS)
+const DRAWN_SCRIPTS = byWeight(SCRIPTS)
 
 /** Such operations are left out of the history, so the check fails if one has had an effect. */
-const NOT_EXECUTED: ReadonlySet<string> = new Set(['TRYAGAIN', 'NOREPLICAS'])
+const NOT_EXECUTED: ReadonlySet<string> = new Set(['TRYAGAIN', 'NOREPLICAS', 'CLUSTERDOWN'])
 const UNKNOWN: ReadonlySet<string> = new Set(['OUTCOMEUNKNOWN', 'NOTCONFIRMED', 'closed'])
 
 export class Clients {
@@ -59,6 +71,8 @@ export class Clients {
   readonly members: Set<Process>
   /** By code: the requests that failed. */
   readonly errors: Record<string, number> = {}
+  /** The hash tags of the queues, which are their keys in the history. */
+  readonly queues: readonly string[]
   readonly #ack: string
   readonly #keys: readonly string[]
   readonly #history: Operation[] = []
@@ -66,6 +80,7 @@ export class Clients {
   readonly #replies = new Map<string, number>()
   /** Requests without a reply so far, the oldest first. */
   readonly #open = new Set<Operation>()
+  readonly #unknown: Operation[] = []
   readonly #idle = new Map<Process, RawClient[]>()
   readonly #loops: Promise<void>[]
   #sent = 0
@@ -79,13 +94,21 @@ export class Clients {
     this.#loops = Array.from({ length: WAITING_CLIENTS }, () => this.#repeat(() => this.#send(draw(this.#keys))))
     this.#loops.push(this.#repeat(() => this.#sendWithoutWaiting(draw(this.#keys))))
     for (let i = 0; i < PAIR_KEYS; i++) this.#loops.push(this.#repeat(() => this.#sendPair(`${prefix}-pair-${i}`)))
+    this.queues = Array.from({ length: QUEUES }, (_, i) => `${prefix}-queue-${i}`)
+    for (const queue of this.queues) {
+      for (let i = 0; i < this.members.size; i++) {
+        const send = (): Promise<void> => this.#send(queue, draw(DRAWN_SCRIPTS), [...this.members][i])
+        this.#loops.push(this.#repeat(send, QUEUE_PAUSE_MS))
+      }
+    }
   }
 
-  /** Waits for this many further replies for each key. */
+  /** Waits for this many further replies for each key and queue. */
   async progress(replies: number): Promise<void> {
     const before = new Map(this.#replies)
     const further = (key: string): number => (this.#replies.get(key) ?? 0) - (before.get(key) ?? 0)
-    await until(() => this.#keys.every((key) => further(key) >= replies), `${replies} replies for each key`)
+    const keys = [...this.#keys, ...this.queues]
+    await until(() => keys.every((key) => further(key) >= replies), `${replies} replies for each key`)
   }
 
   /** Waits for the last replies, and returns the history. */
@@ -97,10 +120,10 @@ export class Clients {
     return this.#history
   }
 
-  async #repeat(step: () => Promise<void> | void): Promise<void> {
+  async #repeat(step: () => Promise<void> | void, pauseMs: number = PAUSE_MS): Promise<void> {
     while (this.#isRunning) {
       await step()
-      await sleep(PAUSE_MS)
+      await sleep(pauseMs)
     }
   }
 
@@ -118,17 +141,31 @@ export class Clients {
     await this.#send(key, 'GET')
   }
 
-  async #send(key: string, command: string = draw(DRAWN)): Promise<void> {
+  async #send(key: string, wanted: string = draw(DRAWN), member: Process = draw([...this.members])): Promise<void> {
+    const isQueue = wanted in SCRIPTS
+    const undecided = [...this.#open, ...this.#unknown].filter((other) => other.key === key && !isRead(other))
+    const mayWrite = undecided.length < MAX_UNDECIDED[isQueue ? 'queue' : 'key']
+    const read = isQueue ? 'inspect' : 'GET'
+    const command = mayWrite ? wanted : read
     const argument = String(++this.#sent * ARGUMENT_STEP)
-    const operation: Operation = { key, command, argument, reply: null, sentUs: nowUs(), repliedUs: 0 }
+    const operation: Operation = {
+      key,
+      member: member.name,
+      command,
+      argument,
+      reply: null,
+      sentUs: nowUs(),
+      repliedUs: 0,
+    }
     this.#open.add(operation)
-    const reply = await this.#ask(draw([...this.members]), COMMANDS[command]?.[1](key, argument) ?? [])
+    const reply = await this.#ask(member, COMMANDS[command]?.[1](key, argument) ?? scriptCall(command, key, argument))
     operation.repliedUs = nowUs()
     this.#open.delete(operation)
     if (reply === null) return
     if (NOT_EXECUTED.has(reply) || UNKNOWN.has(reply)) {
       this.errors[reply] = (this.errors[reply] ?? 0) + 1
       if (NOT_EXECUTED.has(reply) || isRead(operation)) return
+      this.#unknown.push(operation)
     } else {
       operation.reply = reply
       this.#replies.set(key, (this.#replies.get(key) ?? 0) + 1)
@@ -151,8 +188,8 @@ export class Clients {
     return textOf(reply)
   }
 
-  async #connect({ respPort }: Process): Promise<RawClient> {
-    const connection = await RawClient.connect({ host: '127.0.0.1', port: respPort })
+  async #connect({ host, respPort }: Process): Promise<RawClient> {
+    const connection = await RawClient.connect({ host, port: respPort })
     const reply = textOf(await connection.ask('CLIENT', 'ACK', this.#ack))
     if (reply === 'OK') return connection
     connection.close()
@@ -165,6 +202,10 @@ function textOf(reply: Buffer): string {
   if (elements !== null) return elements.map(textOf).join(' ')
   const [line = '', bulk = ''] = reply.toString('latin1').split('\r\n')
   return line.startsWith('$') ? bulk : (line.slice(1).split(' ')[0] as string)
+}
+
+function byWeight(table: Record<string, readonly [weight: number, unknown]>): string[] {
+  return Object.entries(table).flatMap(([name, [weight]]) => Array.from({ length: weight }, () => name))
 }
 
 function draw<T>(items: readonly T[]): T {

@@ -6,7 +6,10 @@ import { PATIENCE_MS } from '../support/until.ts'
 const run = promisify(execFile)
 
 export interface Operation {
+  /** A key, or the hash tag of a queue. */
   readonly key: string
+  /** The member that got the request. */
+  readonly member: string
   /** A command of the model in `main.go`. */
   readonly command: string
   readonly argument: string
@@ -19,13 +22,15 @@ export interface Operation {
   repliedUs: number
 }
 
-/** When a process got SIGKILL, and when it had ended. */
-export interface Kill {
+/** The time in which a member was lost: from SIGKILL to its end, or while its links were cut. */
+export interface Loss {
   readonly fromUs: number
   readonly toUs: number
 }
 
-const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'LRANGE'])
+const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'LRANGE', 'inspect'])
+/** For how long after a partition a member may serve its own copy: see `consistency.md`. */
+export const STALE_US = 15_000_000
 
 export function nowUs(): number {
   return Math.round(performance.now() * 1000)
@@ -37,17 +42,32 @@ export function isRead({ command, reply }: Pick<Operation, 'command' | 'reply'>)
 }
 
 /**
- * A read does not wait for replicas, so it can see a write that a crash then undoes. Removes the
- * reads that were sent before the end of the process and may have seen a write of their key that
- * was not acknowledged at the kill. All other operations stay.
+ * A read does not wait for replicas, so it can see a write that a failover then undoes. Removes the
+ * reads that were sent before the end of the loss and may have seen a write of their key that was
+ * not acknowledged at its start. All other operations stay.
  */
-export function withoutUnconfirmedReads(history: readonly Operation[], { fromUs, toUs }: Kill): Operation[] {
+export function withoutUnconfirmedReads(history: readonly Operation[], { fromUs, toUs }: Loss): Operation[] {
   const unconfirmed = history.filter(
     (write) => !isRead(write) && write.sentUs <= toUs && (write.reply === null || write.repliedUs >= fromUs),
   )
   const mayHaveSeen = (read: Operation): boolean =>
     read.sentUs <= toUs && unconfirmed.some(({ key, sentUs }) => key === read.key && sentUs <= read.repliedUs)
   return history.filter((operation) => !isRead(operation) || !mayHaveSeen(operation))
+}
+
+/**
+ * A member that is cut off serves its own copy. Removes the reads of that member between the cut
+ * and `STALE_US` after the partition. Its writes stay, and so do the reads of the other members.
+ */
+export function withoutStaleReads(
+  history: readonly Operation[],
+  name: string,
+  cutUs: number,
+  healedUs: number,
+): Operation[] {
+  const mayBeStale = ({ member, sentUs, repliedUs }: Operation): boolean =>
+    member === name && repliedUs >= cutUs && sentUs <= healedUs + STALE_US
+  return history.filter((operation) => !isRead(operation) || !mayBeStale(operation))
 }
 
 export class Checker {

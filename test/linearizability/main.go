@@ -1,4 +1,4 @@
-// Checks a history for linearizability with Porcupine. The model is one Redis key.
+// Checks a history for linearizability with Porcupine. The model is one Redis key, or one queue.
 //
 // It reads the history as JSON from the standard input (see history.ts), and prints each key that
 // is not linearizable. For such a key, it writes a page that shows the operations to the folder in
@@ -27,10 +27,12 @@ type operation struct {
 }
 
 // The items of a list are separated by spaces, and a hash has one field. The zero value is a key
-// that does not exist.
+// that does not exist, or an empty queue.
 type state struct {
 	kind, value string
 	expires     bool
+	// The lists of a queue. Its hash follows from them.
+	waiting, active string
 }
 
 // The commands that fail on a value of another kind.
@@ -49,38 +51,64 @@ func execute(s state, o operation) (string, state) {
 	case "GET", "HGET", "LRANGE":
 		return s.value, s
 	case "SET":
-		return "OK", state{"string", o.Argument, false}
+		return "OK", state{kind: "string", value: o.Argument}
 	case "SET NX":
 		if exists {
 			return "", s
 		}
-		return "OK", state{"string", o.Argument, false}
+		return "OK", state{kind: "string", value: o.Argument}
 	case "DEL":
 		return count(exists), state{}
 	case "EXPIRE":
-		return count(exists), state{s.kind, s.value, exists}
+		return count(exists), state{kind: s.kind, value: s.value, expires: exists}
 	case "PERSIST":
-		return count(s.expires), state{s.kind, s.value, false}
+		return count(s.expires), state{kind: s.kind, value: s.value}
 	case "INCR", "HINCRBY":
 		number, _ := strconv.Atoi(s.value)
 		value := strconv.Itoa(number + 1)
-		return value, state{kind, value, s.expires}
+		return value, state{kind: kind, value: value, expires: s.expires}
 	case "RPUSH":
 		items := append(strings.Fields(s.value), o.Argument)
-		return strconv.Itoa(len(items)), state{kind, strings.Join(items, " "), s.expires}
+		return strconv.Itoa(len(items)), state{kind: kind, value: strings.Join(items, " "), expires: s.expires}
 	case "LPOP":
 		first, rest, _ := strings.Cut(s.value, " ")
 		if rest == "" {
 			return first, state{}
 		}
-		return first, state{kind, rest, s.expires}
+		return first, state{kind: kind, value: rest, expires: s.expires}
 	case "script":
 		if s.kind != "string" {
 			return "", s
 		}
-		return s.value, state{"string", o.Argument, false}
+		return s.value, state{kind: "string", value: o.Argument}
+	case "add", "claim", "finish", "inspect":
+		return executeInQueue(s, o)
 	}
 	panic("the model has no command " + o.Command)
+}
+
+// Executes a script of queue.ts in one step.
+func executeInQueue(s state, o operation) (string, state) {
+	job := ""
+	switch o.Command {
+	case "add":
+		job = o.Argument
+		s.waiting = strings.TrimSpace(s.waiting + " " + job)
+	case "claim":
+		job, s.waiting, _ = strings.Cut(s.waiting, " ")
+		s.active = strings.TrimSpace(s.active + " " + job)
+	case "finish":
+		job, s.active, _ = strings.Cut(s.active, " ")
+	}
+	var hash []string
+	for _, id := range strings.Fields(s.waiting) {
+		hash = append(hash, id+":waiting")
+	}
+	for _, id := range strings.Fields(s.active) {
+		hash = append(hash, id+":active")
+	}
+	slices.Sort(hash)
+	return strings.Join([]string{job, s.waiting, s.active, strings.Join(hash, " ")}, "/"), s
 }
 
 func count(isTrue bool) string {

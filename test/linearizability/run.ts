@@ -1,6 +1,7 @@
 /**
- * `npm run test:linearizability`: records what clients see while three real members are restarted
- * and killed, and checks these histories with Porcupine. It needs `go`.
+ * `npm run test:linearizability`: records what clients see while three real members are restarted,
+ * killed and cut off, and checks these histories with Porcupine. It needs `go`, and for the
+ * partition root, `ip` and `iptables`.
  *
  * Each step waits for a number of replies, so a slow machine only takes longer. If a member stalls
  * for so long that it is declared dead, nothing is promised, and a refused history is recorded
@@ -9,17 +10,31 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterReport } from '../../src/cache/cache.ts'
+import { Network, whyNoNetwork } from '../support/namespaces.ts'
 import { type Process, Processes } from '../support/processes.ts'
+import { integerOf, RawClient } from '../support/raw-resp.ts'
 import { missing, reportSkip } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 import { Clients } from './clients.ts'
-import { Checker, type Kill, nowUs, type Operation, withoutUnconfirmedReads } from './history.ts'
+import {
+  Checker,
+  type Loss,
+  nowUs,
+  type Operation,
+  STALE_US,
+  withoutStaleReads,
+  withoutUnconfirmedReads,
+} from './history.ts'
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
 /** For each key, between two steps. */
 const REPLIES = 30
 const ATTEMPTS = 3
+const PARTITION_MS = 6000
+/** The recipe for queues. Clients of a virtual network do not come from loopback. */
+const QUEUE_FLAGS = { ack: 'replica', partition: 'refuse', 'eviction-policy': 'noeviction', 'protected-mode': 'off' }
 
 const reason = missing('go')
 if (reason !== null) {
@@ -29,8 +44,12 @@ if (reason !== null) {
 }
 
 const checker = new Checker(mkdtempSync(`${tmpdir()}/jackdaw-linearizability-`))
-const processes = new Processes(NAMES, { 'log-level': 'error' })
-const results = { passed: 0, failed: 0 }
+/** The cluster of the current test. */
+let processes = new Processes(NAMES, { 'log-level': 'error' })
+const results = { passed: 0, failed: 0, skipped: 0 }
+// `exit` also removes the network.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  process.on(signal, () => void processes.close().finally(() => process.exit(1)))
 
 /** A recording of clients, which also notices if the cluster had more faults than intended. */
 class Recording {
@@ -64,7 +83,7 @@ class Recording {
   }
 
   /** Ends a member, and starts it again after the others have served all keys without it. */
-  async restart(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<Kill> {
+  async restart(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<Loss> {
     this.clients.members.delete(processes.members.get(name) as Process)
     const fromUs = nowUs()
     await processes.end(name, signal)
@@ -75,6 +94,11 @@ class Recording {
     this.clients.members.add(member)
     await this.settle()
     return { fromUs, toUs }
+  }
+
+  /** Accepts a failover of the slots of this member until the next `settle`. */
+  expectFailover(name: string): void {
+    this.#before.delete(processes.members.get(name) as Process)
   }
 }
 
@@ -90,6 +114,51 @@ async function crash(name: string, recording: Recording): Promise<Operation[]> {
   await recording.settle()
   const kill = await recording.restart(name, 'SIGKILL')
   return withoutUnconfirmedReads(await recording.clients.stop(), kill)
+}
+
+/** Cuts the primary of a queue off from the other members. Clients still reach all three. */
+async function partition(network: Network, recording: Recording): Promise<Operation[]> {
+  const { clients } = recording
+  const name = await settledPrimary(recording)
+  const host = NAMES.indexOf(name)
+  const others = [...NAMES.keys()].filter((other) => other !== host)
+  recording.expectFailover(name)
+  const cut = { fromUs: nowUs(), toUs: 0 }
+  try {
+    network.deafen(host, others)
+    for (const other of others) network.deafen(other, [host])
+    cut.toUs = nowUs()
+    await sleep(PARTITION_MS)
+    await until(() => 'CLUSTERDOWN' in clients.errors, 'a refused write')
+    const witness = NAMES[others[0] as number] as string
+    await until(async () => (await primaryOfQueue(clients, witness)) !== name, 'a failover')
+    await clients.progress(1)
+  } finally {
+    for (const each of NAMES.keys()) network.undeafen(each)
+  }
+  const healedUs = nowUs()
+  // From then on, the reads of all members count again.
+  await sleep(STALE_US / 1000)
+  await recording.settle()
+  return withoutStaleReads(withoutUnconfirmedReads(await clients.stop(), cut), name, cut.fromUs, healedUs)
+}
+
+/** The primary of the first queue, after each member has got its slots. */
+async function settledPrimary(recording: Recording): Promise<string> {
+  for (const name of NAMES) await until(() => hasSlots(name), 'slots to return')
+  await recording.settle()
+  return primaryOfQueue(recording.clients, NAMES[0] as string)
+}
+
+/** The primary of the first queue, as `witness` sees it. Rejects if there is none. */
+async function primaryOfQueue({ queues }: Clients, witness: string): Promise<string> {
+  const { host, respPort, url } = processes.members.get(witness) as Process
+  const connection = await RawClient.connect({ host, port: respPort })
+  const reply = await connection.ask('CLUSTER', 'KEYSLOT', queues[0] as string).finally(() => connection.close())
+  const slot = integerOf(reply) ?? assert.fail(String(reply))
+  const { members } = (await (await fetch(`${url}/cluster?ranges=true`)).json()) as ClusterReport
+  const primary = members.find(({ ranges }) => ranges?.some(([from, to]) => from <= slot && slot <= to))
+  return primary?.name ?? assert.fail(`slot ${slot} has no primary`)
 }
 
 async function hasSlots(name: string): Promise<boolean> {
@@ -123,6 +192,7 @@ async function linearizable(
 function historyOf(...rows: (readonly [number, number, string, string | null, argument?: string])[]): Operation[] {
   return rows.map(([sentUs, repliedUs, command, reply, argument = '']) => ({
     key: 'example',
+    member: 'a',
     command,
     argument,
     reply,
@@ -175,6 +245,31 @@ try {
     assert.ok(!(await accepts(undone('1', 2))))
   })
 
+  await test('only the reads of a member that is cut off may be old, until 15 s after the partition', async () => {
+    const old = (cutOff: string, command: string, atUs: number): Operation[] =>
+      withoutStaleReads(historyOf([0, 1, 'SET', 'OK', '7'], [atUs, atUs + 1, command, '']), cutOff, 10, 20)
+    assert.ok(await accepts(old('a', 'GET', 12)))
+    assert.ok(await accepts(old('a', 'GET', 20 + STALE_US)))
+    assert.ok(!(await accepts(old('a', 'GET', 21 + STALE_US))), 'too late')
+    assert.ok(!(await accepts(old('a', 'GET', 8))), 'before the cut')
+    assert.ok(!(await accepts(old('b', 'GET', 12))), 'another member')
+    assert.ok(!(await accepts(old('a', 'script', 12))), 'a write')
+  })
+
+  await test('a script of a queue is whole or absent, and no job is lost or doubled', async () => {
+    const after = (claimed: string | null, command: string, reply: string): Promise<boolean> =>
+      accepts(historyOf([0, 1, 'add', '7/7//7:waiting', '7'], [2, 3, 'claim', claimed], [4, 5, command, reply]))
+    const claimed = '7//7/7:active'
+    assert.ok(await after(claimed, 'finish', '7///'))
+    assert.ok(await after(null, 'inspect', '//7/7:active'))
+    assert.ok(await after(null, 'inspect', '/7//7:waiting'))
+    assert.ok(!(await after(null, 'inspect', '///7:waiting')), 'only the first write of the script')
+    assert.ok(!(await after(null, 'inspect', '//7/7:waiting')), 'all but its last write')
+    assert.ok(!(await after(null, 'inspect', '///')), 'lost')
+    assert.ok(!(await after(null, 'inspect', '/7/7/7:active')), 'in both lists')
+    assert.ok(!(await after(claimed, 'claim', claimed)), 'claimed twice')
+  })
+
   await processes.startAll()
   let recorded: Operation[] = []
 
@@ -192,9 +287,30 @@ try {
     await test(`with ack=replica, a crash of ${name} is linearizable`, () =>
       linearizable('replica', 'jackdaw_slots_deposed_total', (recording) => crash(name, recording)))
   }
+
+  const noNetwork = whyNoNetwork()
+  if (noNetwork === null) {
+    await processes.close()
+    const network = new Network(NAMES.length)
+    processes = new Processes(NAMES, { 'log-level': 'error', ...QUEUE_FLAGS }, network)
+    await processes.startAll()
+
+    await test('with the settings for queues, a partition is linearizable', () =>
+      linearizable('replica', 'jackdaw_slots_deposed_total', (recording) => partition(network, recording)))
+
+    await test('with the settings for queues, a crash of the primary of a queue is linearizable', () =>
+      linearizable('replica', 'jackdaw_slots_deposed_total', async (recording) =>
+        crash(await settledPrimary(recording), recording),
+      ))
+  } else {
+    reportSkip('linearizability with the settings for queues', noNetwork)
+    results.skipped += 2
+  }
 } finally {
   await processes.close()
 }
 if (results.failed === 0) rmSync(checker.folder, { recursive: true })
-console.log(`${results.passed} passed, ${results.failed} failed`)
+console.log(
+  `${results.passed} passed, ${results.failed} failed${results.skipped > 0 ? `, ${results.skipped} skipped` : ''}`,
+)
 process.exitCode = results.failed === 0 ? 0 : 1
