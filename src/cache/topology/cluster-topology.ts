@@ -168,12 +168,14 @@ export class ClusterTopology implements Topology {
 
   #ranges(): SlotRange[] {
     const copiesOf = this.#clusterInfo.copies()
+    // A member that has started alone has minority terms until it meets another one.
+    const hasOthers = this.#clusterInfo.members().length > 1
     const ranges: SlotRange[] = []
     let from = 0
     let begun: Omit<SlotRange, 'from' | 'to'> | null = null
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const owner = this.#ownerOf(slot)
-      const minorityTerm = this.#context.ownership.term(slot)?.hasQuorum === false
+      const minorityTerm = hasOthers && this.#context.ownership.term(slot)?.hasQuorum === false
       const copies = copiesOf(slot)
       if (
         begun !== null &&
