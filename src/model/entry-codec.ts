@@ -27,7 +27,7 @@ const LENGTH_BYTES = 4
 /** Flags, stamp, and the lengths of the writer, the key and the value. */
 const FIXED_BYTES = 1 + STAMP_BYTES + 1 + 2 + LENGTH_BYTES
 const MAX_NAME_BYTES = 255
-const MAX_KEY_BYTES = 0xffff
+export const MAX_KEY_BYTES = 0xffff
 const HIGH = 2 ** 32
 
 /**

@@ -12,6 +12,7 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
+import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -28,7 +29,7 @@ import {
   SHARED_AFTER_MS,
   WRITE_LOG_SHARE,
 } from '../options.ts'
-import { MAX_KEY_BYTES, WriteLog, type WrittenKeys } from './write-log.ts'
+import { WriteLog, type WrittenKeys } from './write-log.ts'
 
 export interface ConflictParts {
   /** Evicts an entry of a slot that this member is primary of, in all copies. */

@@ -8,15 +8,15 @@
  *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
 import { WRITE_LOG_CHUNK_BYTES } from '../options.ts'
 
 const HEADER_BYTES = 12
+/** The bit beside the slot that marks a write whose client has had no acknowledgement yet. */
 const UNACKNOWLEDGED = 0x8000
-/** No longer key can be stored. */
-export const MAX_KEY_BYTES = 0xffff
 
 interface Chunk {
   readonly records: ByteWriter
@@ -41,7 +41,7 @@ export class WriteLog {
     this.#maxBytes = maxBytes
   }
 
-  /** Allocates nothing. */
+  /** Ignores a key that is too long to be stored. Allocates nothing. */
   add(key: Buffer, start: number, end: number, slot: number, stamp: Stamp): void {
     if (end - start > MAX_KEY_BYTES) return
     let chunk = this.#chunks.at(-1) as Chunk
