@@ -22,6 +22,8 @@ export class WriterWatch {
   readonly #quorumMs = new Map<Instance, number>()
   /** By member: when it could last reach each one, including itself. */
   readonly #reachedMs = new Map<Instance, Map<string, number>>()
+  /** By member: when a request that it sent could last arrive at each one, paused or not. */
+  readonly #sentMs = new Map<Instance, Map<string, number>>()
   readonly #startedMs = new Map<Instance, number>()
   /** By name: the processes that have crashed. They count as running. */
   readonly #crashed = new Map<string, Instance>()
@@ -82,6 +84,18 @@ export class WriterWatch {
     return ageMs < START_WAIT_MS || (this.#cluster.platform.replicas === 2 && known?.state === 'left')
   }
 
+  /** A request waits in the socket of a paused member, which may respond after the link is cut. */
+  #noteLateResponses(instance: Instance, reachedMs: Map<string, number>): void {
+    if (instance.clock.paused) return
+    const sentMs = this.#sentMs.get(instance) ?? new Map<string, number>()
+    this.#sentMs.set(instance, sentMs)
+    for (const { name, clock } of this.#cluster.instances.values()) {
+      if (!this.#faults.isCut(instance.name, name)) sentMs.set(name, this.#cluster.clock.now())
+      if (!clock.paused && !this.#faults.isCut(name, instance.name))
+        reachedMs.set(name, Math.max(reachedMs.get(name) ?? 0, sentMs.get(name) ?? 0))
+    }
+  }
+
   #look(): void {
     const { clock, instances, platform } = this.#cluster
     this.#expected = Math.min(this.#expected, platform.replicas)
@@ -94,6 +108,7 @@ export class WriterWatch {
       // Confirmations need not arrive at once. Those of a majority last until the oldest one ends.
       const reachedMs = this.#reachedMs.get(instance) ?? new Map<string, number>()
       this.#reachedMs.set(instance, reachedMs)
+      this.#noteLateResponses(instance, reachedMs)
       for (const { name } of side) reachedMs.set(name, clock.now())
       const mostMs = [...reachedMs.values()].sort((a, b) => b - a)[this.#expected >> 1] ?? Number.NEGATIVE_INFINITY
       const lastMs = this.#quorumMs.get(instance) ?? Number.NEGATIVE_INFINITY
