@@ -36,12 +36,14 @@ import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { type ReceiverEvents, ReplicationReceiver } from './stream/receiver.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
+import type { UnassignedCopies } from './unassigned-copies.ts'
 
 export interface LocalReplicaParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
   readonly pressure: MemoryPressure
   readonly transfer: OwnershipTransfer
+  readonly unassigned: Pick<UnassignedCopies, 'reviewSoon'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
   /** Whether this member may take the slot over with its copy, and so follows nobody. */
   readonly isClaimed: (slot: number) => boolean
@@ -197,6 +199,7 @@ export class LocalReplicas implements ReceiverEvents {
     table.batch(() => {
       for (const slot of slots) if (this.#streams.last(slot) === receiver) this.#uncover(slot)
     })
+    this.#parts.unassigned.reviewSoon()
   }
 
   get observes(): boolean {

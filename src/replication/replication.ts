@@ -180,11 +180,13 @@ export class Replication {
     const routingTables = new RoutingTableBroadcast(context, transfer, conflicts)
     const isClaimed = (slot: number): boolean => conflicts.isClaimed(slot) || this.#failover.hasBetterCopy(slot)
     const pressure = this.#pressure
+    this.#unassignedCopies = new UnassignedCopies(context, streams, isClaimed)
     this.#localReplicas = new LocalReplicas(context, {
       replicas,
       streams,
       pressure,
       transfer,
+      unassigned: this.#unassignedCopies,
       rules: routingTables,
       isClaimed,
     })
@@ -195,7 +197,6 @@ export class Replication {
     this.#routingTables = routingTables
     this.#conflicts = conflicts
     this.#volume = new Volume(context, streams)
-    this.#unassignedCopies = new UnassignedCopies(context, streams, isClaimed)
     this.#lease = new MajorityLease(context)
     const [volume, lostSlots, lease] = [this.#volume, this.#lostSlots, this.#lease]
     this.#failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })

@@ -1,7 +1,9 @@
 /**
  * Unassigned copies: deletes the copies that are neither assigned nor streamed to this member, as
- * soon as their owner reports that all its replicas are in sync.
+ * soon as their owner reports that all its replicas are in sync. Such a copy misses new writes,
+ * so it could bring old values back if all other copies were lost.
  */
+import { coalesced } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
 import { filterRuns, type RunEnd } from '../model/slot-runs.ts'
 import type { SlotSet } from '../model/slot-set.ts'
@@ -14,6 +16,8 @@ import type { SlotStreams } from './stream/slot-streams.ts'
 export class UnassignedCopies {
   /** Whether the last review has found any. */
   exist = false
+  /** Calls `review` at the end of this turn. */
+  readonly reviewSoon: () => void
   readonly #context: Context
   readonly #streams: SlotStreams
   readonly #isClaimed: (slot: number) => boolean
@@ -23,6 +27,7 @@ export class UnassignedCopies {
     this.#context = context
     this.#streams = streams
     this.#isClaimed = isClaimed
+    this.reviewSoon = coalesced(context.clock, 'soon', () => this.review())
   }
 
   /** O(slots). */

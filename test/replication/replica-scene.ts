@@ -67,8 +67,11 @@ export class Scene {
     const rules = { invalidate: () => {} }
     const isClaimed = (): boolean => this.isClaimed
     this.streams = streams
-    this.localReplicas = new LocalReplicas(context, { replicas, streams, pressure, transfer, rules, isClaimed })
     this.unassigned = new UnassignedCopies(context, streams, isClaimed)
+    // The tests call `review` themselves.
+    const unassigned = { reviewSoon: () => {} }
+    const parts = { replicas, streams, pressure, transfer, unassigned, rules, isClaimed }
+    this.localReplicas = new LocalReplicas(context, parts)
     for (const name of ['one', 'other'])
       this.network
         .join(peer(name))

@@ -171,6 +171,35 @@ test('a write that only a temporary replica has confirmed survives, also if that
   run.close()
 })
 
+test('a former replica brings no old value back if both copies are lost soon after its release', () => {
+  const run = cluster({ nodes: 3, seed: 1 })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(7000)
+  const slot = slotOf(Buffer.from('key'))
+  const isInSync = ({ node }: Instance): boolean => node.internals.replication.isInSync(slot)
+  const instances = [...run.instances.values()]
+  const primary = instances.find(({ node }) => node.isPrimary(slot)) as Instance
+  const former = instances.find((instance) => !isInSync(instance)) as Instance
+  const { name } = instances.find((instance) => instance !== primary && instance !== former) as Instance
+  ask(primary.node.cache, setOf('key', 'old'))
+  run.kill(name)
+  run.runUntil(() => isInSync(former), 60_000, 'the third member to have a copy', 100)
+  run.start(name)
+  run.runUntil(() => !isInSync(former), 60_000, 'the third member to be released', 1)
+  const written = ask(primary.node.cache, setOf('key', 'new', { ack: AckMode.Replica }))
+  run.clock.advance(100)
+  assert.is(written.state, 'done')
+  run.kill(primary.name)
+  run.kill(name)
+  run.clock.advance(15_000)
+  const read = ask(former.node.cache, getOf('key'))
+  run.runUntil(() => read.state !== 'pending', 10_000, 'the response')
+  assert.is(read.state, 'done')
+  assert.is(read.told?.entry?.value, undefined)
+  run.close()
+})
+
 test('if the backlog of the silent replica overflows, another member gets the whole slot', () => {
   const scene = new Scene(3)
   const large = Buffer.alloc(1024 * 1024)

@@ -1,7 +1,7 @@
 /**
  * A former replica cannot delete its copy, because it cannot reach the primary. The copy keeps old
- * values of keys that are overwritten and expire meanwhile. The primary therefore keeps expiry
- * tombstones, which remove these values when the member becomes a replica again.
+ * values of keys that are overwritten and expire meanwhile. It is emptied when the member becomes a
+ * replica again.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
@@ -38,8 +38,7 @@ test('keys that expired while a copy could not be deleted do not return from tha
   run.runUntil(() => isInSync(THIRD), 60_000, 'the third to have copies', 100)
   run.clock.advance(3000)
   run.start(REPLICA)
-  run.runUntil(() => isInSync(REPLICA), 60_000, 'the assigned replica to be in sync', 100)
-  run.clock.advance(4000)
+  run.runUntil(() => isInSync(REPLICA), 60_000, 'the assigned replica to be in sync', 1)
   run.network.cut(primary.host, third.host)
   run.network.cut(third.host, primary.host)
   run.clock.advance(14_000)
