@@ -89,6 +89,7 @@ export class Timeline {
   readonly #agreedMs: number[] = []
   /** When more than one member may have been cut off. */
   readonly #wideMs: number[] = []
+  readonly #startedMs: number[] = []
   /** Since when a member has reached less than half of the running members that it knows. */
   readonly #minoritySinceMs = new Map<Instance, number>()
   readonly #clocks: Record<Time, Clocks[]> = { physical: [], stamps: [] }
@@ -112,6 +113,7 @@ export class Timeline {
   }
 
   started(instance: Instance): void {
+    this.#startedMs.push(this.#cluster.clock.now())
     const { replication } = instance.node.internals
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
@@ -201,6 +203,8 @@ export class Timeline {
   /** Whether one fault has cut off at most one member during the span, and no copy was missing. */
   cutOffOnlyOne(span: Span): boolean {
     const isWide = this.#wideMs.some((ms) => overlap({ fromMs: ms - LOOK_MS, toMs: ms + RECONNECT_MS }, span))
+    // A process that starts can turn the smaller side into the larger one.
+    if (this.#startedMs.some((ms) => overlap({ fromMs: ms, toMs: ms }, span))) return false
     return !isWide && this.disturbances(span).length === 1 && !this.lackedCopies(span)
   }
 

@@ -15,7 +15,7 @@ import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../../support/operations.ts'
 import type { Exemptions } from '../exemptions.ts'
-import type { Plan } from '../plan.ts'
+import { mayRefuse, type Plan } from '../plan.ts'
 import { type Span, seconds } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
@@ -109,9 +109,9 @@ export class LeasedFills {
     if (!this.#plan.leasedFills) return
     this.#cluster.clock.advance(LEASE_MS + REST_MS)
     for (const row of this.#rows.values()) {
-      this.#execute(leaseOf(row), (told, span) => {
+      this.#execute(leaseOf(row), (told, span, _instance, state) => {
         if (told?.entry) this.#judgeValue(row, told.entry.value, span)
-        else if (told?.token == null)
+        else if (told?.token == null && !mayRefuse(this.#plan, state))
           this.#parts.verdict.brokenUnless(
             () => this.#parts.exemptions.ofTiming(REST_MS, { fromMs: row.fromMs, toMs: span.toMs }),
             'leases end',
@@ -229,7 +229,7 @@ export class LeasedFills {
   /** `done` gets `null` after an error and without a response. */
   #execute(
     operation: Operation,
-    done: (told: Told | null, span: Span, instance: Instance | null) => void,
+    done: (told: Told | null, span: Span, instance: Instance | null, state: string) => void,
     through: Instance | null = null,
   ): Span {
     const { clock } = this.#cluster
@@ -247,7 +247,7 @@ export class LeasedFills {
         this.#parts.trace.effect(
           `${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`,
         )
-        done(told, span, instance)
+        done(told, span, instance, asked.state)
       },
       through,
     )
