@@ -56,6 +56,7 @@ function exemptionsOf(history: History): Exemptions {
       hasLostVolume: false,
       disturbances: (span) => cuts.filter((one) => overlap(one, span)),
       lackedCopies,
+      starts: [],
       cutOffOnlyOne: (span) => !lackedCopies(span),
       clockDifferenceMs: () => clocksDifferMs,
     },

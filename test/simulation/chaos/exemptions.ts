@@ -55,6 +55,7 @@ export interface Omission {
 export type Past = Pick<
   Timeline,
   | 'slotOf'
+  | 'starts'
   | 'ends'
   | 'flushes'
   | 'evictions'
@@ -219,7 +220,15 @@ export class Exemptions {
       (past.givenUpMs[slot] ?? []).some((ms) => ms <= end.atMs && past.lackedCopies({ fromMs: ms, toMs: ms }, end))
     const isLoss = (end: End): boolean =>
       isWithin(end.atMs, since) && end.copies.has(slot) && wasLast(end) && (missingMs !== null || mayBeOlder(end))
+    // The volume with the last complete copy also replaces what was written while it was away.
+    const returned = { fromMs: write.fromMs - NOTICE_MS, toMs: seen.toMs }
+    const hasReturned = (end: End): boolean =>
+      end.atMs < write.fromMs &&
+      end.copies.has(slot) &&
+      wasLast(end) &&
+      past.starts.some(({ name, atMs }) => name === end.instance.name && atMs > end.atMs && isWithin(atMs, returned))
     if (past.ends.some(isLoss)) return true
+    if (disks && this.#protects && this.#settings.partition === 'serve' && past.ends.some(hasReturned)) return true
     if (missingMs === null || this.#settings.evictionPolicy === 'noeviction') return false
     return this.#divisions(key, since).some((division) => !past.cutOffOnlyOne(division))
   }

@@ -74,6 +74,7 @@ MemoryPressure.prototype.giveUp = function (slot, keepsStreamed) {
 export class Timeline {
   /** By slot: when a replica gave up all its entries for lack of memory. */
   readonly givenUpMs: number[][] = Array.from({ length: SLOT_COUNT }, () => [])
+  readonly starts: { readonly name: string; readonly atMs: number }[] = []
   readonly ends: End[] = []
   /** From the request to the response. Without a response, a flush does not end. */
   readonly flushes: Span[] = []
@@ -89,7 +90,6 @@ export class Timeline {
   readonly #agreedMs: number[] = []
   /** When more than one member may have been cut off. */
   readonly #wideMs: number[] = []
-  readonly #startedMs: number[] = []
   /** Since when a member has reached less than half of the running members that it knows. */
   readonly #minoritySinceMs = new Map<Instance, number>()
   readonly #clocks: Record<Time, Clocks[]> = { physical: [], stamps: [] }
@@ -113,7 +113,7 @@ export class Timeline {
   }
 
   started(instance: Instance): void {
-    this.#startedMs.push(this.#cluster.clock.now())
+    this.starts.push({ name: instance.name, atMs: this.#cluster.clock.now() })
     const { replication } = instance.node.internals
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
@@ -204,7 +204,7 @@ export class Timeline {
   cutOffOnlyOne(span: Span): boolean {
     const isWide = this.#wideMs.some((ms) => overlap({ fromMs: ms - LOOK_MS, toMs: ms + RECONNECT_MS }, span))
     // A process that starts can turn the smaller side into the larger one.
-    if (this.#startedMs.some((ms) => overlap({ fromMs: ms, toMs: ms }, span))) return false
+    if (this.starts.some(({ atMs }) => overlap({ fromMs: atMs, toMs: atMs }, span))) return false
     return !isWide && this.disturbances(span).length === 1 && !this.lackedCopies(span)
   }
 
