@@ -160,6 +160,8 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
+      // The others would take the slots over again, and count its copies as lost.
+      mayStartFailover: () => !this.#fence.hasLeft && options.mayStartFailover(),
       isFenced: () => this.#fence.isFenced,
       mayCopiesReturn: () =>
         members.unreachable().length + members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent()),

@@ -29,7 +29,8 @@ export class Fence {
   #silentSinceMs = 0
   /** Since when all streams have been broken, in ms of the clock. `null` while one is open. */
   #cutOffSinceMs: number | null = null
-  #hasLeft = false
+  /** See `onLeft`. */
+  hasLeft = false
 
   constructor(
     context: Context,
@@ -49,12 +50,12 @@ export class Fence {
   get isFenced(): boolean {
     const { clock, table } = this.#context
     if (this.wasPaused || clock.turn() < this.#untilMs) return true
-    return (this.#hasLeft || this.#cutOffSinceMs !== null) && table.activeSlots.size > 0
+    return (this.hasLeft || this.#cutOffSinceMs !== null) && table.activeSlots.size > 0
   }
 
   /** This member tells the others that it has left. They take over all slots without asking it. */
   onLeft(): void {
-    this.#hasLeft = true
+    this.hasLeft = true
   }
 
   /** A stream may have broken or be open again, or a member is gone. */

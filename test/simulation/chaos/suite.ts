@@ -18,6 +18,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [10979, 'gossip about live members kept the write log from being trimmed, and a later partition evicted old keys'],
   [32015, 'a replica kept an earlier quorum term of a live member, which then deposed its own successor'],
   [40777, 'a majority lease lapsed during a scale-up, between the lock and the commit of a transaction'],
+  [40863, 'a member that had left took slots over, so their next primary took its complete copy for outdated'],
   [501512, 'a member that had just become isolated took slots as soon as their owner had been silent for five seconds'],
   [831773, 'a member learned an earlier term of its own, and began no failover until its view changed'],
   [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
