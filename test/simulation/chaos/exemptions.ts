@@ -192,7 +192,7 @@ export class Exemptions {
     const diedApart = this.#endsOfWriter(omission).some(({ atMs, members }) =>
       this.#past
         .disturbances(inFlight)
-        .some(({ kind, toMs }) => atMs <= toMs + NOTICE_MS && (members < 3 || kind !== 'pair')),
+        .some(({ kind, toMs }) => atMs <= this.#healedMs(toMs) + NOTICE_MS && (members < 3 || kind !== 'pair')),
     )
     if (diedApart) return true
     return this.#divisions(key, inFlight).some((division) => {
@@ -245,6 +245,14 @@ export class Exemptions {
         !(isSeenConfirmed && this.#settings.partition === 'refuse')
       )
     })
+  }
+
+  /** The end of the faults of the network that go on without a break from `ms`. */
+  #healedMs(ms: number): number {
+    const going = this.#past
+      .disturbances({ fromMs: ms, toMs: ms })
+      .find(({ fromMs, toMs }) => fromMs <= ms && toMs > ms)
+    return going === undefined ? ms : this.#healedMs(going.toMs)
   }
 
   get #protects(): boolean {
