@@ -227,7 +227,10 @@ export class DataWatch {
     if (!others.some(({ node }) => node.internals.replication.isPrimary(slot))) return
     // A replica without any room gives up a copy that nobody has replaced, but never the last one.
     const most = this.#plan.full ? 1 : this.#plan.replicas + 1
-    const wanted = Math.min(most, others.filter((other) => this.#isWanted(other)).length)
+    // The members may not know yet of a process that has just started.
+    const isNew = ({ name }: Instance): boolean =>
+      this.#timeline.starts.some((start) => start.name === name && start.atMs > lately.fromMs)
+    const wanted = Math.min(most, others.filter((other) => this.#isWanted(other) && !isNew(other)).length)
     const copies = others.filter(({ node }) => node.internals.replication.isInSync(slot)).length
     if (copies < wanted)
       this.#verdict.broken(
