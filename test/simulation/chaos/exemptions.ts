@@ -211,7 +211,11 @@ export class Exemptions {
     const { disks, kind } = this.#settings
     const past = this.#past
     const since = { fromMs: write.fromMs, toMs: missingMs ?? seen.toMs }
-    if (kind === 'blackout' && !past.hasLostVolume) return false
+    // A failover is not on all volumes yet if the power fails right after it.
+    const precedesPowerCut = ({ atMs, members }: End): boolean =>
+      members > 1 && past.ends.some((last) => last.members === 1 && last.atMs > atMs && last.atMs <= atMs + SYNCED_MS)
+    const mayMiss = missingMs !== null && !this.#protects && past.ends.some(precedesPowerCut)
+    if (kind === 'blackout' && !past.hasLostVolume && !mayMiss) return false
     const slot = past.slotOf(key)
     const mayBeOlder = (end: End): boolean =>
       this.#protects || past.hasLostVolume || (disks && end.atMs - write.toMs <= OLD_VOLUME_MS)
