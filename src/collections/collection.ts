@@ -1,92 +1,102 @@
 /**
  * Collection: a list, set, hash, sorted set or stream in the value of one entry.
  *
- * A collection of up to `SMALL_BYTES` is a list of strings, which takes as few bytes as possible:
+ * A small collection is a list of strings, which takes as few bytes as possible:
  *
  *     u8 kind | u16 number of items | items
  *
- * A larger one consists of blocks: leaves with items and directories of leaves (`sequence.ts`).
+ * A larger one has leaves with items (`sequence.ts`) and a directory of them (`leaves.ts`).
  * Positions count from the start of the value, so the store can move and copy it like any other
- * value. All numbers are little-endian.
+ * value. All numbers are little-endian. The header is:
  *
- *     u8 kind with the highest bit set | 3 unused bytes | u32 used | u32 live | u32 content |
- *     u32 longest | 2 x (u32 directory | u32 its capacity | u32 leaves | u32 items) | blocks
+ *     u8 kind with the highest bit set | 3 unused bytes | u32 used | u32 content |
+ *     2 x (u32 leaves | u32 items), for `items` and `members` | free lists
  *
- * New blocks begin at `used`. Freed ones stay until less than two thirds are `live`: then the
- * collection is rewritten, which costs O(1) for each byte that was written since the last time.
+ * This file decides about the size of the value. A new collection has no unused bytes. A command
+ * announces what it adds, and runs in the memory of the store if that fits. Else it runs in a copy
+ * that has room to grow. A command that leaves too much unused ends with a smaller copy. So each
+ * byte that is added or removed costs O(1), whatever the size of the collection.
+ *
  * Unused bytes reach replicas and disks too, so they never hold other memory of the process.
- * `content` is the size of all items, and `longest` the capacity of the longest leaf.
- *
- * A sorted set has its items, members with scores, in order of scores. A large one has them a
- * second time, by hash of the member.
- *
- * Changes are made in the memory of the store if the value has enough unused bytes at its end, else
- * in a copy. A change of a collection with millions of items therefore costs as much as one of a
- * few thousand. A change that leaves the value mostly unused ends with a smaller copy.
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
+import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { LARGE_VALUE_BYTES, RECORD_ROOM_BYTES } from '../model/large-value.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
-import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
-import type { UndoLog } from './undo-log.ts'
+import { ENTRY_BYTES, HEADER_BYTES, Leaves } from './leaves.ts'
+import { indexBytesFor, indexMembers } from './member-index.ts'
+import { Sequence } from './sequence.ts'
 
 /** The largest collection. It must fit into one message between members, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
-/** Up to this size, a collection has no directory. */
+/**
+ * No command makes the items and the directory larger than this. Without some unused bytes, each
+ * change of a full collection would move all of its leaves.
+ */
+const FULL_BYTES = MAX_COLLECTION_BYTES - 512 * 1024
+/** Up to this size, a collection is small: it has no directory, and each change copies it. */
 const SMALL_BYTES = 1024
-/** A large collection becomes small again below this size. */
-const SHRUNK_BYTES = 512
-/** From this size on, a value has unused bytes at its end, so that it can change in place. */
-const SPARE_FROM_BYTES = 4096
+/**
+ * With items of at least this average size, which are few to search, a collection stays small for
+ * longer. A sorted set does so for as long as in Redis, because its index is expensive.
+ */
+const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 1024 } as const
 
-/** A copy with more free blocks is rewritten. */
-const MAX_USED_BY_LIVE = 1.5
+/**
+ * The size of a value as a multiple of what it needs (`#neededFor`). It grows below `least` and
+ * shrinks above `most`. Higher: more memory. Closer together: more copies. Lower `least`: the
+ * leaves are moved together more often.
+ */
+const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
+/**
+ * Items that are placed by hash or score arrive in all leaves, so the leaves need unused bytes:
+ * this many for each item, up to a part of the whole. Lower: leaves are moved more often.
+ */
+const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
 const LARGE = 0x80
 const SMALL_HEADER_BYTES = 3
 const ITEMS_AT = 1
 const USED_AT = 4
-const LIVE_AT = 8
-const CONTENT_AT = 12
-const LONGEST_AT = 16
-const DIRECTORIES_AT = 20
-const LARGE_HEADER_BYTES = DIRECTORIES_AT + 2 * DIRECTORY_FIELDS_BYTES
+const CONTENT_AT = 8
+const ITEM_COUNTS_AT = 12
+const MEMBER_COUNTS_AT = 20
 
 /** Larger buffers are not kept. */
 const MAX_KEPT_BYTES = 64 * 1024
 
-/** Thrown by `Collection.edit`, before any change. */
-export class NoRoomError extends Error {}
+/** Thrown by `Collection.edit`, before any change. One object, because a stack trace is slow. */
+export class NoRoomError extends Error {
+  static readonly IN_STORE: NoRoomError = new NoRoomError('OUT_OF_MEMORY')
+  static readonly IN_COLLECTION: NoRoomError = new NoRoomError('COLLECTION_TOO_LARGE')
+  readonly code: ErrorCode
 
-export class Collection {
-  /** Whether the store could take this many more bytes. Asked before a large copy is made. */
-  mayGrow: (bytes: number) => boolean = () => true
-  /** Gets the bytes of a large collection before they change. */
-  undoLog: UndoLog | null = null
+  private constructor(code: ErrorCode) {
+    super(code)
+    this.code = code
+  }
+}
+
+export class Collection extends Leaves {
+  /** Whether the store could take a value of `bytes` that has grown by `moreBytes`. */
+  mayGrow: (moreBytes: number, bytes: number) => boolean = () => true
   kind: CollectionKind = ValueKind.List
   isLarge = false
-  /** The value is `buffer[start, end)`. Its first `used` bytes are in use. */
-  buffer: Buffer = NO_BYTES
-  start = 0
-  end = 0
-  used = 0
-  /** Size of the header and of all blocks that are not free. */
-  live = 0
-  content = 0
-  longest = 0
-  /** Number of items of a small collection. */
+  /** Number of items of a small collection. Its size is `used`. */
   smallItems = 0
+  /** The index of a large sorted set. See `member-index.ts`. */
+  readonly members: Sequence = new Sequence(this, null)
   /** All items, in their order. */
-  readonly items: Sequence = new Sequence(this, DIRECTORIES_AT)
-  /** The members of a large sorted set with their scores, by hash. */
-  readonly members: Sequence = new Sequence(this, DIRECTORIES_AT + DIRECTORY_FIELDS_BYTES)
+  readonly items: Sequence = new Sequence(this, this.members)
   #memory: Buffer | null = null
+  /** `content` before the command, or 0 if the collection was small. */
+  #formerContent = 0
   #isCopied = false
   #isEdited = false
-  #hasAllocated = false
 
   constructor() {
+    super()
     this.members.isHashed = true
     this.members.hasValues = true
   }
@@ -98,19 +108,18 @@ export class Collection {
     this.end = end
     this.#isCopied = false
     this.#isEdited = false
-    this.#hasAllocated = false
     this.#setKind(((value[start] as number) & ~LARGE) as CollectionKind)
     this.isLarge = ((value[start] as number) & LARGE) !== 0
     if (this.isLarge) {
-      this.undoLog?.save(value, start, start + LARGE_HEADER_BYTES)
+      this.undoLog?.save(value, start, start + HEADER_BYTES)
       this.used = uint32At(value, start + USED_AT)
-      this.live = uint32At(value, start + LIVE_AT)
       this.content = uint32At(value, start + CONTENT_AT)
-      this.longest = uint32At(value, start + LONGEST_AT)
+      this.leaves = this.#readCounts(this.items, ITEM_COUNTS_AT) + this.#readCounts(this.members, MEMBER_COUNTS_AT)
     } else {
       this.used = end - start
       this.smallItems = value.readUInt16LE(start + ITEMS_AT)
     }
+    this.#formerContent = this.isLarge ? this.content : 0
     return this
   }
 
@@ -118,10 +127,8 @@ export class Collection {
   create(kind: CollectionKind): this {
     this.#setKind(kind)
     this.isLarge = false
-    this.buffer = this.#copy
-    this.start = 0
-    this.end = this.#copy.length
-    this.#isCopied = true
+    this.#formerContent = 0
+    this.#use(this.#copy, MAX_KEPT_BYTES)
     this.#isEdited = false
     this.used = SMALL_HEADER_BYTES
     this.smallItems = 0
@@ -133,14 +140,14 @@ export class Collection {
   }
 
   /**
-   * About the bytes that the next copy will add, if the last command has taken unused ones, and a
-   * quarter of them is gone. Else 0.
+   * About the bytes that the next copy will add, if the last command has added some, and a third of
+   * the room to grow is gone. Else 0.
    */
   get growthBytes(): number {
-    if (!this.#hasAllocated || this.#isCopied) return 0
+    if (!this.isLarge || this.#isCopied || this.content <= this.#formerContent) return 0
     const bytes = this.end - this.start
-    const spare = this.#wantedSpare
-    return bytes - this.used > 0.75 * spare ? 0 : Math.min(spare, MAX_COLLECTION_BYTES - bytes)
+    if (bytes > ((2 * SIZE.grown + SIZE.least) / 3) * this.#neededFor(this.packedBytes)) return 0
+    return Math.min(Math.ceil((bytes * SIZE.grown) / SIZE.least), MAX_COLLECTION_BYTES) - bytes
   }
 
   /** Whether the value is large, and in a buffer that nothing else uses. */
@@ -159,103 +166,72 @@ export class Collection {
   }
 
   /**
-   * Must be called before the first change of a command, with the size of all items that the
-   * command may add, and the number of those that may not fit into their leaves. `longest` is the
-   * capacity of the longest leaf that it may divide. Cursors stay valid if `bytes` is 0. Further
-   * calls have no effect.
+   * Whether `edit` with these numbers would leave the value as large as it is, or small. A command
+   * can ask with an estimate, and count exactly only if the answer is no.
+   */
+  hasRoom(items: number, bytes: number): boolean {
+    if (items === 0) return true
+    if (!this.isLarge) return this.#isSmall(this.smallItems + items, this.used + bytes)
+    const growth = this.#withIndex(items, bytes)
+    const packed = this.packedBytes + growth
+    if (growth > 0 && packed > FULL_BYTES) return false
+    const size = this.end - this.start
+    return packed + this.#entryBytesFor(items) <= size && this.#sizeFor(packed, SIZE.least) <= size
+  }
+
+  /**
+   * Must be called before the first change of a command. `items` is at least the number of leaves
+   * that it may divide: one for each item that it adds, moves or makes longer. `bytes` is the most
+   * by which the items are ever larger than now, and is negative if the command first removes more
+   * than it adds. Cursors stay valid unless a small collection becomes large. Further calls have no
+   * effect. Throws `NoRoomError`, which costs O(1).
    *
    * A collection that has changed in place must not grow before the next command: if the store then
    * refused the copy, it would keep half of the changes. It never refuses a smaller value.
    */
-  edit(items: number, bytes: number, longest: number = this.longest): void {
+  edit(items: number, bytes: number): void {
     if (this.#isEdited) return
     this.#isEdited = true
-    if (this.isLarge && !this.#isCopied) {
-      const twice = this.kind === ValueKind.SortedSet ? this.members.spareFor(items, bytes, longest) : 0
-      const blockBytes = this.items.spareFor(items, bytes, longest) + twice
-      if (this.used + blockBytes <= this.end - this.start) return
-      this.#checkGrowth()
-      this.#moveToCopy(this.#capacityFor(this.used, blockBytes))
-    }
-    if (!this.#isCopied) this.#moveToCopy(this.used + (this.used >>> 1) + bytes + 2 * LEAF_BYTES)
-    if (!this.isLarge && this.used + bytes > SMALL_BYTES) this.#enlarge()
+    if (!this.isLarge) {
+      if (!this.hasRoom(items, bytes)) this.#enlarge(items, Math.max(0, bytes))
+      else if (!this.#isCopied) this.#moveToCopy(this.#copy, MAX_KEPT_BYTES)
+    } else if (!this.hasRoom(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
   }
 
   /** Ends the changes. The value is `buffer[start, end)` afterwards. */
   finish(): void {
-    const mostBytes = this.#isCopied ? MAX_COLLECTION_BYTES : this.end - this.start
-    if (this.isLarge && this.content < SHRUNK_BYTES) this.#shrink()
+    // At half of the limit, so that a collection does not change its form back and forth.
+    if (this.isLarge && this.#isSmall(2 * this.length, 2 * this.content)) this.#makeSmall()
     if (!this.isLarge) {
       this.buffer[this.start] = this.kind
       this.buffer.writeUInt16LE(this.smallItems, this.start + ITEMS_AT)
       this.end = this.start + this.used
       return
     }
-    if (this.#isSparse) this.#rewrite()
+    const packed = this.packedBytes
+    if (this.#isCopied) this.#truncate(this.#formerContent > 0 ? this.#sizeFor(packed, SIZE.grown) : packed)
+    else if (this.end - this.start > this.#sizeFor(packed, SIZE.most)) this.#rewrite(this.#sizeFor(packed, SIZE.shrunk))
+    this.#writeHeader()
+  }
+
+  #readCounts(sequence: Sequence, at: number): number {
+    sequence.leaves = uint32At(this.buffer, this.start + at)
+    sequence.total = uint32At(this.buffer, this.start + at + 4)
+    return sequence.leaves
+  }
+
+  #writeCounts(sequence: Sequence, at: number): void {
+    putUint32(this.buffer, this.start + at, sequence.leaves)
+    putUint32(this.buffer, this.start + at + 4, sequence.total)
+  }
+
+  #writeHeader(): void {
     const { buffer, start } = this
     buffer[start] = this.kind | LARGE
     putUint32(buffer, start + USED_AT, this.used)
-    putUint32(buffer, start + LIVE_AT, this.live)
     putUint32(buffer, start + CONTENT_AT, this.content)
-    putUint32(buffer, start + LONGEST_AT, this.longest)
-    if (!this.#isCopied) return
-    // Unused bytes never exceed the limit. It would then depend on the sizes at which a collection
-    // was copied, and an import could not rebuild it.
-    const spare = Math.max(0, Math.min(this.#wantedSpare, mostBytes - this.used))
-    this.#ensure(spare)
-    this.end = this.used + spare
-    this.buffer.fill(0, this.used, this.end)
-  }
-
-  /** Makes sure that a small collection has room for `bytes` more. */
-  reserve(bytes: number): void {
-    if (!this.isLarge) this.#ensure(bytes)
-  }
-
-  /** Returns the position of a new block. */
-  allocate(bytes: number): number {
-    const at = this.used
-    this.#ensure(bytes)
-    this.undoLog?.save(this.buffer, this.start + at, this.start + at + bytes)
-    this.buffer.fill(0, this.start + at, this.start + at + bytes)
-    this.#hasAllocated = true
-    this.used += bytes
-    this.live += bytes
-    return at
-  }
-
-  allocateLeaf(capacity: number): number {
-    this.longest = Math.max(this.longest, capacity)
-    return this.allocate(capacity)
-  }
-
-  free(bytes: number): void {
-    this.live -= bytes
-  }
-
-  /** Without this check, each command that a full store refuses would copy the whole value. */
-  #checkGrowth(): void {
-    const bytes = this.end - this.start
-    const isRewritten = this.used > MAX_USED_BY_LIVE * this.live
-    const growth = Math.min(this.used + this.#wantedSpare, MAX_COLLECTION_BYTES) - bytes
-    if (!isRewritten && growth > MAX_KEPT_BYTES && !this.mayGrow(growth)) throw new NoRoomError()
-  }
-
-  /** Whether the value should be rewritten, to become smaller. */
-  get #isSparse(): boolean {
-    if (this.#hasEmptyLeaves) return true
-    if (this.#isCopied) return this.used > Math.min(MAX_USED_BY_LIVE * this.live, MAX_COLLECTION_BYTES)
-    return this.end - this.start > 2 * this.live + this.#wantedSpare
-  }
-
-  /** The unused bytes at the end of a copy. */
-  get #wantedSpare(): number {
-    return this.live < SPARE_FROM_BYTES ? 0 : (this.live >>> 2) + LEAF_BYTES + Math.min(this.longest, this.live)
-  }
-
-  /** Whether the leaves are nearly empty. After a rewrite, they are filled to a third or more. */
-  get #hasEmptyLeaves(): boolean {
-    return this.live > 4 * (this.content + LEAF_BYTES)
+    this.#writeCounts(this.items, ITEM_COUNTS_AT)
+    this.#writeCounts(this.members, MEMBER_COUNTS_AT)
   }
 
   #setKind(kind: CollectionKind): void {
@@ -264,78 +240,115 @@ export class Collection {
     this.items.hasValues = kind !== ValueKind.List && kind !== ValueKind.Set
   }
 
-  #ensure(bytes: number): void {
-    if (this.start + this.used + bytes <= this.end) return
-    const larger = Buffer.allocUnsafeSlow(2 * (this.used + bytes))
-    this.buffer.copy(larger, 0, this.start, this.start + this.used)
-    this.items.relocate(-this.start)
-    this.members.relocate(-this.start)
-    this.#use(larger)
+  #isSmall(items: number, bytes: number): boolean {
+    if (bytes <= SMALL_BYTES) return true
+    const { itemBytes, smallBytes, smallSortedSetBytes } = LONG_ITEMS
+    return bytes <= (this.kind === ValueKind.SortedSet ? smallSortedSetBytes : smallBytes) && bytes >= items * itemBytes
   }
 
-  #use(buffer: Buffer): void {
-    this.buffer = buffer
-    this.start = 0
-    this.end = buffer.length
-    this.#isCopied = true
+  #neededFor(packedBytes: number): number {
+    const scattered = this.items.isHashed ? this.items.total : 2 * this.members.total
+    return packedBytes + Math.min(scattered * SLACK.itemBytes, packedBytes * SLACK.share)
   }
 
   /**
-   * The size of a buffer for a large collection with `usedBytes`, new blocks and its unused bytes.
-   * It is tight, so that the store can keep the buffer (`model/large-value.ts`).
+   * Unused bytes never exceed the limit: it would then depend on the sizes at which a collection
+   * was copied, and an import could not rebuild it.
    */
-  #capacityFor(usedBytes: number, blockBytes: number): number {
-    const wanted = usedBytes + this.#wantedSpare + blockBytes + (blockBytes >>> 2)
-    if (wanted < LARGE_VALUE_BYTES) return wanted
-    return Math.min(wanted, Math.max(MAX_COLLECTION_BYTES, usedBytes + blockBytes)) + RECORD_ROOM_BYTES
+  #sizeFor(packedBytes: number, factor: number): number {
+    return Math.max(packedBytes, Math.min(Math.ceil(factor * this.#neededFor(packedBytes)), MAX_COLLECTION_BYTES))
   }
 
-  #moveToCopy(needed: number): void {
-    const { buffer, start, used } = this
-    this.#use(needed > MAX_KEPT_BYTES ? Buffer.allocUnsafeSlow(needed) : this.#copy)
-    copyBytes(buffer, start, start + used, this.buffer, 0)
+  #withIndex(items: number, bytes: number): number {
+    return this.kind === ValueKind.SortedSet ? bytes + indexBytesFor(items, bytes) : bytes
+  }
+
+  /** The most by which the directory grows. */
+  #entryBytesFor(items: number): number {
+    return (this.kind === ValueKind.SortedSet ? 2 : 1) * items * ENTRY_BYTES
+  }
+
+  /** Copies a large collection for a command that adds `growth` bytes, unless it is refused. */
+  #grow(items: number, growth: number): void {
+    const packed = this.packedBytes + growth
+    if (growth > 0 && packed > FULL_BYTES) throw NoRoomError.IN_COLLECTION
+    const size = this.end - this.start
+    const wanted = this.#sizeFor(packed, SIZE.grown)
+    if (wanted > MAX_KEPT_BYTES && wanted > size && !this.mayGrow(wanted - size, wanted)) throw NoRoomError.IN_STORE
+    const bytes = Math.max(size, wanted, packed + this.#entryBytesFor(items))
+    this.#moveToCopy(this.#zeros(bytes), bytes)
+  }
+
+  /** A buffer for a value. A large one is tight, so that the store can keep it. */
+  #zeros(bytes: number): Buffer {
+    if (bytes <= MAX_KEPT_BYTES) return this.#copy.fill(0, 0, bytes)
+    return Buffer.alloc(bytes < LARGE_VALUE_BYTES ? bytes : bytes + RECORD_ROOM_BYTES)
+  }
+
+  #use(buffer: Buffer, bytes: number): void {
+    this.buffer = buffer
+    this.start = 0
+    this.end = bytes
+    this.#isCopied = true
+  }
+
+  #moveToCopy(copy: Buffer, bytes: number): void {
+    const { buffer, start, end } = this
+    copyBytes(buffer, start, start + this.used, copy, 0)
+    if (this.isLarge) buffer.copy(copy, bytes - this.leaves * ENTRY_BYTES, start + this.directoryAt, end)
+    this.#use(copy, bytes)
     this.items.relocate(-start)
     this.members.relocate(-start)
   }
 
-  /** Copies a large collection without its free blocks. */
-  #rewrite(): void {
-    const { buffer, start, live } = this
-    this.#use(Buffer.allocUnsafeSlow(this.#capacityFor(live, (live >>> 5) + 4 * LEAF_BYTES)))
-    this.#clear()
-    this.items.copyFrom(buffer, start)
-    if (this.kind === ValueKind.SortedSet) this.members.copyFrom(buffer, start)
+  /** Shortens a copy to `bytes`, if it is longer. */
+  #truncate(bytes: number): void {
+    const excess = this.end - bytes
+    if (excess <= 0) return
+    if (this.used + excess > this.directoryAt) this.compact(excess)
+    this.buffer.copyWithin(this.directoryAt - excess, this.directoryAt, this.end)
+    this.end = bytes
   }
 
-  #clear(): void {
-    this.used = LARGE_HEADER_BYTES
-    this.live = LARGE_HEADER_BYTES
-    this.content = 0
-    this.longest = 0
-    this.buffer.fill(0, 0, LARGE_HEADER_BYTES)
-  }
-
-  /** Gives a small collection directories. */
-  #enlarge(): void {
-    const small = Buffer.from(this.buffer.subarray(SMALL_HEADER_BYTES, this.used))
-    const items = this.smallItems
+  /** Begins a large value of `bytes` without leaves. */
+  #clear(bytes: number): void {
+    this.#use(this.#zeros(bytes), bytes)
     this.isLarge = true
-    this.#clear()
-    this.items.create(small, 0, small.length, items)
-    if (this.kind !== ValueKind.SortedSet) return
-    this.members.create(NO_BYTES, 0, 0, 0)
-    for (let more = this.items.first(); more; more = this.items.next()) {
-      const { at, itemBytes } = this.items
-      const item = Buffer.from(this.buffer.subarray(at, at + itemBytes))
-      this.members.add(item, 0, itemBytes)
-    }
+    this.used = HEADER_BYTES
+    this.content = 0
+    this.leaves = 0
+    this.#readCounts(this.items, ITEM_COUNTS_AT)
+    this.#readCounts(this.members, MEMBER_COUNTS_AT)
   }
 
-  #shrink(): void {
-    const small = Buffer.allocUnsafe(SMALL_BYTES)
+  /** Copies a stored collection into a smaller value, and merges its short leaves. */
+  #rewrite(bytes: number): void {
+    this.#writeHeader()
+    const former = new Collection().open(this.buffer, this.start, this.end)
+    this.#clear(bytes)
+    this.members.appendAll(former.members)
+    this.items.appendAll(former.items)
+  }
+
+  /** Makes a small collection a large one, with room for what `edit` was told. */
+  #enlarge(items: number, bytes: number): void {
+    const small = Buffer.from(this.buffer.subarray(this.smallStart, this.start + this.used))
+    const { smallItems } = this
+    const isSorted = this.kind === ValueKind.SortedSet
+    const added = items + (isSorted ? smallItems : 0)
+    const content = this.#withIndex(added, small.length + bytes)
+    // `finish` removes the unused bytes, so the command may have many.
+    this.#clear(HEADER_BYTES + content + Math.max(content >>> 1, this.#entryBytesFor(added + 1)))
+    if (isSorted) this.members.appendLeaf(NO_BYTES, 0, 0, 0, 0)
+    this.items.appendLeaf(small, 0, small.length, smallItems, 0)
+    if (isSorted) indexMembers(this, small)
+  }
+
+  #makeSmall(): void {
+    const small = Buffer.allocUnsafe(SMALL_HEADER_BYTES + this.content)
     const items = this.length
     const end = this.items.copyItemsTo(small, SMALL_HEADER_BYTES)
-    this.#use(this.#copy)
+    this.#use(this.#copy, MAX_KEPT_BYTES)
     this.isLarge = false
     this.smallItems = items
     this.used = end

@@ -5,6 +5,7 @@
 import type { Entry } from '../model/entry.ts'
 import { ValueKind } from '../model/item.ts'
 import { Collection } from './collection.ts'
+import { findMember } from './member-index.ts'
 import type { Sequence } from './sequence.ts'
 
 /** Combines the scores that a member has in two sources. */
@@ -24,35 +25,34 @@ export class MemberSource {
   /** Scores are multiplied by this. */
   weight = 1
   readonly #collection = new Collection()
-  readonly #sequence: Sequence
 
   /** `entry` is `null` for a missing key. */
   constructor(entry: Entry | null) {
     const collection = this.#collection
     if (entry === null) collection.open(NO_MEMBERS, 0, NO_MEMBERS.length)
     else collection.open(entry.value, entry.valueStart, entry.valueEnd)
-    this.#sequence = collection.kind === ValueKind.Set ? collection.items : collection.members
   }
 
   get length(): number {
-    return this.#sequence.length
+    return this.#collection.length
   }
 
   /** Calls `visitor` for each member, until it returns false. */
   visit(visitor: (buffer: Buffer, start: number, end: number, score: number) => boolean): void {
-    const sequence = this.#sequence
-    const { buffer } = this.#collection
-    for (let more = sequence.first(); more; more = sequence.next())
-      if (!visitor(buffer, sequence.keyStart, sequence.keyEnd, this.#score)) return
+    const { buffer, items } = this.#collection
+    for (let more = items.first(); more; more = items.next())
+      if (!visitor(buffer, items.keyStart, items.keyEnd, this.#scoreAt(items))) return
   }
 
   /** Returns `null` for a missing member. */
   scoreOf(member: Buffer, start: number, end: number): number | null {
-    return this.#sequence.find(member, start, end) ? this.#score : null
+    const collection = this.#collection
+    const { items, members } = collection
+    if (collection.kind === ValueKind.Set) return items.find(member, start, end) ? this.#scoreAt(items) : null
+    return findMember(collection, member, start, end) ? this.#scoreAt(members) : null
   }
 
-  get #score(): number {
-    const { hasValues, valueStart } = this.#sequence
+  #scoreAt({ hasValues, valueStart }: Sequence): number {
     const score = this.weight * (hasValues ? this.#collection.buffer.readDoubleLE(valueStart) : 1)
     return Number.isNaN(score) ? 0 : score
   }

@@ -8,7 +8,7 @@ import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
 import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from './call.ts'
 import { writeString } from './item-encoding.ts'
-import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
+import { allItems, countItems, editForItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const HashCommand = codes('HashCommand', {
   /** Sets fields: n x (field, value). `count`: new fields. */
@@ -37,7 +37,7 @@ function setFields(call: Call): null {
   const { args, collection } = call
   const { items } = collection
   const { buffer } = args
-  collection.edit(items.overflowsFor(args), args.remainingBytes, items.longestFor(args))
+  editForItems(call)
   while (args.hasMore) {
     const { at, start, end } = args.next()
     args.next()
@@ -92,7 +92,8 @@ function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionComman
     item.reset()
     writeString(item, field)
     writeString(item, text)
-    collection.edit(1, item.length, exists && item.length <= items.itemBytes ? 0 : items.leafBytes)
+    const moreBytes = item.length - (exists ? items.itemBytes : 0)
+    collection.edit(moreBytes > 0 ? 1 : 0, moreBytes)
     if (items.find(field, 0, field.length)) items.replace(item.buffer, 0, item.length)
     else items.add(item.buffer, 0, item.length)
     call.changed = true

@@ -7,6 +7,7 @@ import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
+import { scanMembers } from './member-index.ts'
 import type { Sequence } from './sequence.ts'
 
 /** Which parts of an item a command returns. Members of sets are keys, and scores are values. */
@@ -26,6 +27,24 @@ export function allItems({ collection, results }: Call): null {
   const { buffer, items } = collection
   for (let more = items.first(); more; more = items.next()) results.raw(buffer, items.at, items.at + items.itemBytes)
   return null
+}
+
+/** Calls `Collection.edit` for the remaining arguments, which are items of a set or a hash. */
+export function editForItems({ args, collection }: Call): void {
+  const { items } = collection
+  const { buffer, end: first } = args
+  const count = args.count() >>> (items.hasValues ? 1 : 0)
+  let bytes = args.remainingBytes
+  if (collection.length > 0 && !collection.hasRoom(count, bytes)) {
+    // Items that replace others may still fit.
+    while (args.hasMore) {
+      const { at, start, end } = args.next()
+      if (items.hasValues) args.next()
+      if (items.find(buffer, start, end)) bytes -= Math.min(items.itemBytes, args.end - at)
+    }
+    args.end = first
+  }
+  collection.edit(bytes > 0 ? count : 0, bytes)
 }
 
 /** Removes the items with these keys. `count`: removed items. Not for sorted sets. */
@@ -49,21 +68,23 @@ export function removeItems(call: Call): null {
  */
 export function scanItems(call: Call): null {
   const { args, collection, results } = call
-  const { buffer, isLarge, kind } = collection
-  const sequence: Sequence = isLarge && kind === ValueKind.SortedSet ? collection.members : collection.items
+  const { buffer, isLarge, items, kind } = collection
   const parts = args.integer()
   const cursor = args.integer()
   const count = args.integer()
   const pattern = args.hasMore ? args.bytes() : null
-  call.count = sequence.scan(cursor, count, () => {
-    const { at, itemBytes, keyStart, keyEnd } = sequence
+  const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
     if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd)) return
     results.raw(
       buffer,
       (parts & ItemPart.Keys) === 0 ? keyEnd : at,
       (parts & ItemPart.Values) === 0 ? keyEnd : at + itemBytes,
     )
-  })
+  }
+  call.count =
+    isLarge && kind === ValueKind.SortedSet
+      ? scanMembers(collection, cursor, count, visit)
+      : items.scan(cursor, count, () => visit(items))
   return null
 }
 

@@ -8,7 +8,7 @@ import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
 import { type Call, type CollectionCommand, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
 import { stringEnd, writeString } from './item-encoding.ts'
-import { LEAF_BYTES } from './sequence.ts'
+import { LEAF_BYTES } from './leaves.ts'
 
 export const ListCommand = codes('ListCommand', {
   /** Adds elements at the start or at the end, one after the other. `count`: the new length. */
@@ -54,8 +54,8 @@ function push(isLeft: boolean): CollectionCommand['run'] {
     const { args, collection } = call
     const { items } = collection
     const bytes = args.remainingBytes
-    // Two leaves in a row have more than `LEAF_BYTES`. None is divided.
-    collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes, 0)
+    // Two leaves in a row have more than `LEAF_BYTES`.
+    collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes)
     if (isLeft) items.first()
     else items.end()
     while (args.hasMore) {
@@ -160,7 +160,8 @@ function set(call: Call): 'KEY_NOT_FOUND' | 'INDEX_OUT_OF_RANGE' | null {
   if (index < 0 || index >= length) return 'INDEX_OUT_OF_RANGE'
   const { buffer, at, end } = args.next()
   items.seek(index)
-  collection.edit(1, end - at, items.leafBytes)
+  const moreBytes = end - at - items.itemBytes
+  collection.edit(moreBytes > 0 ? 1 : 0, moreBytes)
   items.seek(index)
   items.replace(buffer, at, end)
   call.changed = true
@@ -178,7 +179,7 @@ function insert(call: Call): null {
   if (!more) return null
   const index = items.index + (isBefore ? 0 : 1)
   const item = args.next()
-  collection.edit(1, item.end - item.at, items.leafBytes)
+  collection.edit(1, item.end - item.at)
   items.seek(index)
   items.insert(buffer, item.at, item.end)
   call.count = collection.length

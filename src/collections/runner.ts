@@ -61,7 +61,7 @@ export class CommandRunner extends Call {
       return error
     } catch (error) {
       if (error instanceof MalformedError) return 'INTERNAL'
-      if (error instanceof NoRoomError) return 'OUT_OF_MEMORY'
+      if (error instanceof NoRoomError) return error.code
       throw error
     }
   }

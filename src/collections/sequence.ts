@@ -3,71 +3,42 @@
  *
  * An item is one string, or two for hashes, sorted sets and streams: a key and a value. A small
  * collection is a single leaf. A large one has a directory with the position, length, capacity and
- * number of items of each leaf. So a position is found in O(leaves), and a change moves the bytes
- * of one leaf.
+ * number of items of each leaf (`leaves.ts`). So a position is found in O(leaves), and a change
+ * moves the bytes of one leaf. Each added item divides at most one leaf.
  *
  * In a hashed sequence, the directory also has the lowest hash of each leaf. A key is found by a
  * search for its leaf, whose items have no order.
  *
  * The cursor is at an item (`keyStart` to `valueEnd` are its parts) or at the end. Positions refer
- * to `Collection.buffer`.
+ * to `Collection.buffer`. An added item invalidates the cursor of the collection's other sequence.
  */
-import { compareBytes, copyBytes } from '../lib/bytes.ts'
-import {
-  contentStart,
-  doubleAt,
-  putUint32,
-  type StringReader,
-  stringBytes,
-  stringEnd,
-  uint32At,
-} from './item-encoding.ts'
-import type { UndoLog } from './undo-log.ts'
+import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { contentStart, doubleAt, putUint32, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
+import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves, restOfClass } from './leaves.ts'
 
-/** The usual capacity of a leaf. A change moves half of this, and a scan steps over the items. */
-export const LEAF_BYTES = 1024
 /** Leaves that are together shorter than this are merged when a collection is rewritten. */
 const MERGED_BYTES = 768
-/** So many items of a command are assumed to overflow, which is faster than a check. */
-const FEW_ITEMS = 4
 /** See `#leafFor`. */
 const ESTIMATED_STEPS = 8
 
-/** The size of a leaf in the directory, and its fields: 32 bits each. */
-const DIRECTORY_ENTRY_BYTES = 20
-const AT = 0
-const LENGTH = 4
-const CAPACITY = 8
-const ITEMS = 12
-const HASH = 16
-
-/** The fields of a directory in the header: position, capacity in leaves, leaves, items. */
-export const DIRECTORY_FIELDS_BYTES = 16
-const DIRECTORY_CAPACITY = 4
-const LEAVES = 8
-const TOTAL = 12
-
 /** The value that the sequence is in. See `Collection`. */
-interface Memory {
-  readonly buffer: Buffer
-  readonly start: number
-  used: number
-  content: number
-  readonly longest: number
+interface Memory extends Leaves {
   readonly isLarge: boolean
   readonly smallStart: number
   smallItems: number
-  readonly undoLog: UndoLog | null
-  reserve(bytes: number): void
-  allocate(bytes: number): number
-  allocateLeaf(capacity: number): number
-  free(bytes: number): void
 }
+
+/** For `#splitByHash`. */
+const hashes: number[] = []
+const movedItems = new ByteWriter()
 
 export class Sequence {
   readonly #collection: Memory
-  /** The position of the directory's fields, from the start of the value. */
-  readonly #fieldsAt: number
+  /** The sequence whose leaves come first in the directory. */
+  readonly #earlier: Sequence | null
+  /** Number of leaves and of items, if the collection is large. */
+  leaves = 0
+  total = 0
   isHashed = false
   /** Items have a value. */
   hasValues = false
@@ -85,14 +56,14 @@ export class Sequence {
   /** The position of the item in its leaf. */
   #rank = 0
 
-  constructor(collection: Memory, fieldsAt: number) {
+  constructor(collection: Memory, earlier: Sequence | null) {
     this.#collection = collection
-    this.#fieldsAt = fieldsAt
+    this.#earlier = earlier
   }
 
   /** Number of items. O(1). */
   get length(): number {
-    return this.#collection.isLarge ? this.#field(TOTAL) : this.#collection.smallItems
+    return this.#collection.isLarge ? this.total : this.#collection.smallItems
   }
 
   /** The position of the cursor, from 0. O(leaves). */
@@ -101,8 +72,7 @@ export class Sequence {
     if (this.#leaf === 0) return index
     const { buffer } = this.#collection
     const end = this.#entryAt(this.#leaf)
-    for (let entry = this.#entryAt(0); entry < end; entry += DIRECTORY_ENTRY_BYTES)
-      index += uint32At(buffer, entry + ITEMS)
+    for (let entry = this.#entryAt(0); entry > end; entry -= ENTRY_BYTES) index += uint32At(buffer, entry + ITEMS)
     return index
   }
 
@@ -111,45 +81,11 @@ export class Sequence {
     return this.#next - this.at
   }
 
-  /** The capacity of the present leaf. */
-  get leafBytes(): number {
-    return this.#collection.isLarge ? this.#ofLeaf(this.#leaf, CAPACITY) : 0
-  }
-
-  /** The capacity of the longest leaf that gets more bytes from the remaining items of `args`. */
-  longestFor(args: StringReader): number {
-    let longest = 0
-    if (!this.#collection.isLarge || this.#collection.longest <= LEAF_BYTES) return longest
-    const { buffer, end: first } = args
-    while (args.hasMore) {
-      const { at, start, end } = args.next()
-      if (this.hasValues) args.next()
-      if (!this.find(buffer, start, end) || args.end - at > this.itemBytes) longest = Math.max(longest, this.leafBytes)
-    }
-    args.end = first
-    return longest
-  }
-
-  /**
-   * How many of the remaining items of `args` may not fit into their leaves of a hashed sequence.
-   * Only these items need new blocks.
-   */
-  overflowsFor(args: StringReader): number {
-    const items = args.count() >>> (this.hasValues ? 1 : 0)
-    if (items <= FEW_ITEMS || !this.#collection.isLarge) return items
-    const { buffer, end: first } = args
-    const lengths = new Map<number, number>()
-    let overflows = 0
-    while (args.hasMore) {
-      const { at, start, end } = args.next()
-      if (this.hasValues) args.next()
-      const leaf = this.#leafFor(hashOf(buffer, start, end))
-      const length = (lengths.get(leaf) ?? this.#ofLeaf(leaf, LENGTH)) + args.end - at
-      lengths.set(leaf, length)
-      if (length > this.#ofLeaf(leaf, CAPACITY)) overflows++
-    }
-    args.end = first
-    return overflows
+  /** Size of all items before the cursor. O(leaves). */
+  get offset(): number {
+    let bytes = this.at - this.#leafStart
+    for (let leaf = 0; leaf < this.#leaf; leaf++) bytes += this.#ofLeaf(leaf, LENGTH)
+    return bytes
   }
 
   first(): boolean {
@@ -165,9 +101,7 @@ export class Sequence {
 
   /** Moves behind the last item. O(1). */
   end(): void {
-    this.#enter(this.#leaves - 1)
-    this.#rank = this.#itemsOf(this.#leaf)
-    this.at = this.#leafEnd
+    this.#enterEnd(this.#leaves - 1)
   }
 
   /** Moves to the next item. Returns false at the end. */
@@ -199,7 +133,7 @@ export class Sequence {
     let leaf = this.#leaf
     const { buffer } = this.#collection
     const last = this.#leaves - 1
-    for (let entry = last > 0 ? this.#entryAt(leaf) : 0; leaf < last; leaf++, entry += DIRECTORY_ENTRY_BYTES) {
+    for (let entry = last > 0 ? this.#entryAt(leaf) : 0; leaf < last; leaf++, entry -= ENTRY_BYTES) {
       const inLeaf = uint32At(buffer, entry + ITEMS)
       if (left < inLeaf) break
       left -= inLeaf
@@ -235,7 +169,7 @@ export class Sequence {
    * this value and key, or to the place where it belongs. Like `seekFirst`, without a call for each
    * item.
    */
-  seekInOrder(value: number, key: Buffer, start: number, end: number): void {
+  seekInOrder(value: number, key: Buffer, start: number, end: number): boolean {
     const collection = this.#collection
     const { buffer } = collection
     let low = 0
@@ -252,7 +186,7 @@ export class Sequence {
       at = stringEnd(buffer, stringEnd(buffer, at))
     this.at = at
     this.#rank = rank
-    if (!this.#read()) this.#enterNext()
+    return this.#read() || this.#enterNext()
   }
 
   /**
@@ -261,11 +195,23 @@ export class Sequence {
    */
   find(key: Buffer, start: number, end: number): boolean {
     this.#enter(this.#collection.isLarge ? this.#leafFor(hashOf(key, start, end)) : 0)
+    return this.#search(key, start, end)
+  }
+
+  /** After `find`: moves to a further item with the same key. */
+  findNext(key: Buffer, start: number, end: number): boolean {
+    this.at = this.#next
+    this.#rank++
+    return this.#search(key, start, end)
+  }
+
+  /** Searches the rest of the leaf. */
+  #search(key: Buffer, start: number, end: number): boolean {
     const { buffer } = this.#collection
     const bytes = stringBytes(end - start)
     let { at } = this
     // Without writes to this object until the item is found.
-    for (let rank = 0; at < this.#leafEnd; rank++) {
+    for (let rank = this.#rank; at < this.#leafEnd; rank++) {
       const keyEnd = stringEnd(buffer, at)
       if (keyEnd - at === bytes) {
         // Keys usually differ at the end.
@@ -318,26 +264,16 @@ export class Sequence {
 
   /** Inserts an item, encoded as strings, before the cursor. The cursor is at the new item then. */
   insert(source: Buffer, start: number, end: number): void {
-    const length = end - start
-    this.#collection.reserve(length)
-    if (!this.#fits(length)) this.#makeRoom(length)
-    this.#put(source, start, length)
+    if (this.#overflows(end - start)) this.#splitAtCursor(end - start)
+    this.#put(source, start, end - start)
   }
 
-  /** Adds an item, encoded as strings, to a hashed sequence that does not have its key. */
+  /** Adds an item, encoded as strings, to a hashed sequence. */
   add(source: Buffer, start: number, end: number): void {
     const length = end - start
-    this.#collection.reserve(length)
-    this.#enterFor(source, start)
-    // At most once each, so that `spareFor` is a limit.
-    if (!this.#fits(length) && this.#leafEnd - this.#leafStart > LEAF_BYTES / 2 && this.#splitByHash())
-      this.#enterFor(source, start)
-    if (!this.#fits(length)) {
-      this.#enlarge(length)
-      this.#enterFor(source, start)
-    }
-    this.#rank = this.#itemsOf(this.#leaf)
-    this.at = this.#leafEnd
+    const hash = this.#collection.isLarge ? hashOf(source, contentStart(source, start), stringEnd(source, start)) : 0
+    this.#enterEnd(this.#collection.isLarge ? this.#leafFor(hash) : 0)
+    if (this.#overflows(length) && !this.#fits(length)) this.#splitByHash(hash)
     this.#put(source, start, length)
   }
 
@@ -346,26 +282,20 @@ export class Sequence {
     const { buffer } = this.#collection
     const length = end - start
     const more = length - this.itemBytes
-    if (more > 0) this.#collection.reserve(more)
     if (more <= 0 || this.#fits(more)) {
       if (more !== 0) {
-        this.#collection.buffer.copyWithin(this.#next + more, this.#next, this.#leafEnd)
+        buffer.copyWithin(this.#next + more, this.#next, this.#leafEnd)
         this.#changeLength(more, 0)
       }
-      copyBytes(source, start, end, this.#collection.buffer, this.at)
+      copyBytes(source, start, end, buffer, this.at)
       this.#read()
       return
     }
     // The bytes may be those of the present item.
     const item = source === buffer ? Buffer.from(source.subarray(start, end)) : source.subarray(start, end)
-    if (this.isHashed) {
-      // An empty leaf stays, so that no other leaf gets more than `overflowsFor` has counted.
-      this.#cut(1)
-      this.add(item, 0, length)
-    } else {
-      this.remove()
-      this.insert(item, 0, length)
-    }
+    this.#cut(1)
+    if (this.isHashed) this.add(item, 0, length)
+    else this.insert(item, 0, length)
   }
 
   /**
@@ -384,41 +314,27 @@ export class Sequence {
     return more
   }
 
-  /** Creates the directory and one leaf with these items. */
-  create(source: Buffer, start: number, end: number, items: number): void {
+  /**
+   * Appends encoded items to a value that is being built. They join the last leaf if both are
+   * short. Else they become a leaf, with `hash` as its lowest hash.
+   */
+  appendLeaf(source: Buffer, start: number, end: number, items: number, hash: number): void {
     const collection = this.#collection
-    this.#setField(DIRECTORY_CAPACITY, 0)
-    this.#setField(LEAVES, 0)
-    this.#setField(TOTAL, 0)
-    this.#addLeaf(0, Math.max(LEAF_BYTES, end - start), 0)
-    this.#enter(0)
-    source.copy(collection.buffer, this.#leafStart, start, end)
+    if (this.leaves === 0 || this.#leafEnd - this.#leafStart + end - start > MERGED_BYTES) {
+      collection.append(hash)
+      this.#enter(this.leaves++)
+    }
+    collection.grow(this.#firstLeaf + this.#leaf, end - start, 0)
+    copyBytes(source, start, end, collection.buffer, this.#leafEnd)
     this.#changeLength(end - start, items)
   }
 
-  /** Copies the leaves of the same sequence from the value at `from[start]`. */
-  copyFrom(from: Buffer, start: number): void {
-    const fields = start + this.#fieldsAt
-    const directory = start + uint32At(from, fields)
-    const leaves = uint32At(from, fields + LEAVES)
-    this.#setField(DIRECTORY_CAPACITY, 0)
-    this.#setField(LEAVES, 0)
-    this.#setField(TOTAL, 0)
-    if (leaves > 0) this.#createDirectory(leaves + (leaves >>> 2) + 1)
-    let last = -1
-    let lastBytes = LEAF_BYTES
-    for (let leaf = 0; leaf < leaves; leaf++) {
-      const entry = directory + leaf * DIRECTORY_ENTRY_BYTES
-      const length = uint32At(from, entry + LENGTH)
-      if (lastBytes + length > MERGED_BYTES) {
-        this.#addLeaf(++last, Math.max(LEAF_BYTES, length), uint32At(from, entry + HASH))
-        lastBytes = 0
-      }
-      this.#enter(last)
-      const at = start + uint32At(from, entry + AT)
-      from.copy(this.#collection.buffer, this.#leafEnd, at, at + length)
-      this.#changeLength(length, uint32At(from, entry + ITEMS))
-      lastBytes += length
+  /** Appends the leaves of a sequence of another value. */
+  appendAll(other: Sequence): void {
+    const { buffer, start } = other.#collection
+    for (let leaf = 0; leaf < other.leaves; leaf++) {
+      const at = start + other.#ofLeaf(leaf, AT)
+      this.appendLeaf(buffer, at, at + other.#ofLeaf(leaf, LENGTH), other.#itemsOf(leaf), other.#ofLeaf(leaf, HASH))
     }
   }
 
@@ -445,24 +361,13 @@ export class Sequence {
     this.valueEnd += distance
   }
 
-  /**
-   * The memory that `items` new items of together `bytes` need at most. The leaves they belong to
-   * have a capacity of up to `longest`.
-   *
-   * In order, each one moves at most one leaf that was there before, and begins another. By hash, a
-   * leaf is moved when it is full, to a block of twice the size. That costs at most three times the
-   * longest leaf for the first move of each, and 9 bytes for each new one that fills it again.
-   */
-  spareFor(items: number, bytes: number, longest: number): number {
-    const leaves = this.#leaves + 2 * items
-    const grows = leaves > this.#field(DIRECTORY_CAPACITY)
-    const leafBytes = Math.max(LEAF_BYTES, longest)
-    const blocks = this.isHashed ? 3 * items * leafBytes + (items > 1 ? 9 : 1) * bytes : 2 * items * leafBytes + bytes
-    return blocks + (grows ? 4 * leaves * DIRECTORY_ENTRY_BYTES : 0)
+  get #leaves(): number {
+    return this.#collection.isLarge ? this.leaves : 1
   }
 
-  get #leaves(): number {
-    return this.#collection.isLarge ? this.#field(LEAVES) : 1
+  /** The place of leaf 0 in the directory. */
+  get #firstLeaf(): number {
+    return this.#earlier === null ? 0 : this.#earlier.leaves
   }
 
   #itemsOf(leaf: number): number {
@@ -477,8 +382,8 @@ export class Sequence {
       this.#leafStart = collection.start + uint32At(collection.buffer, entry + AT)
       this.#leafEnd = this.#leafStart + uint32At(collection.buffer, entry + LENGTH)
       // Items change only in the present leaf and in new blocks.
-      collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.leafBytes)
-      collection.undoLog?.save(collection.buffer, entry, entry + DIRECTORY_ENTRY_BYTES)
+      collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.#ofLeaf(leaf, CAPACITY))
+      collection.undoLog?.save(collection.buffer, entry, entry + ENTRY_BYTES)
     } else {
       this.#leafStart = collection.smallStart
       this.#leafEnd = collection.start + collection.used
@@ -493,13 +398,10 @@ export class Sequence {
     return this.#read()
   }
 
-  /** Enters the leaf for the item at `source[start]`. */
-  #enterFor(source: Buffer, start: number): void {
-    this.#enter(
-      this.#collection.isLarge
-        ? this.#leafFor(hashOf(source, contentStart(source, start), stringEnd(source, start)))
-        : 0,
-    )
+  #enterEnd(leaf: number): void {
+    this.#enter(leaf)
+    this.#rank = this.#itemsOf(leaf)
+    this.at = this.#leafEnd
   }
 
   #skip(items: number): void {
@@ -533,7 +435,7 @@ export class Sequence {
       items += this.#itemsOf(end)
       this.#collection.content -= this.#ofLeaf(end, LENGTH)
     }
-    this.#setField(TOTAL, this.#field(TOTAL) - items)
+    this.total -= items
     this.#removeLeaves(this.#leaf, end)
     this.#enter(this.#leaf)
     return items
@@ -573,7 +475,14 @@ export class Sequence {
     return this.#leafEnd - this.#leafStart + length <= this.#ofLeaf(this.#leaf, CAPACITY)
   }
 
+  /** Whether the present leaf should be divided before it gets `length` more bytes. */
+  #overflows(length: number): boolean {
+    const bytes = this.#leafEnd - this.#leafStart
+    return this.#collection.isLarge && bytes > 0 && bytes + length > LEAF_BYTES
+  }
+
   #put(source: Buffer, start: number, length: number): void {
+    if (!this.#fits(length)) this.#grow(length)
     const { buffer } = this.#collection
     if (this.at < this.#leafEnd) buffer.copyWithin(this.at + length, this.at, this.#leafEnd)
     copyBytes(source, start, start + length, buffer, this.at)
@@ -582,92 +491,82 @@ export class Sequence {
   }
 
   /**
-   * Makes room for an item at the cursor. The following items of the leaf move to another one, and
-   * if that is not enough, the item gets a leaf of its own.
+   * Gives the present leaf room for an item. A new leaf gets room for as many of this length as it
+   * can take, because items are often added in order. Another one grows to the next size class, or
+   * by an eighth if it is above all classes.
    */
-  #makeRoom(length: number): void {
-    const leaf = this.#leaf
-    const isFirst = this.at === this.#leafStart
-    if (this.#leafEnd === this.#leafStart) {
-      this.#enlarge(length)
-      this.#enter(leaf)
-      return
-    }
-    if (!isFirst && this.at < this.#leafEnd) {
-      const moved = this.#leafEnd - this.at
-      const items = this.#itemsOf(leaf) - this.#rank
-      this.#addLeaf(leaf + 1, Math.max(LEAF_BYTES, moved), 0)
-      const to = this.#collection.start + this.#ofLeaf(leaf + 1, AT)
-      this.#collection.buffer.copyWithin(to, this.at, this.at + moved)
-      this.#changeLength(-moved, -items)
-      this.#enter(leaf + 1)
-      this.#changeLength(moved, items)
-      this.#enter(leaf)
-      this.#rank = this.#itemsOf(leaf)
-      this.at = this.#leafEnd
-      if (this.#fits(length)) return
-    }
-    const before = isFirst ? leaf : leaf + 1
-    this.#addLeaf(before, Math.max(LEAF_BYTES, length), 0)
-    this.#enter(before)
-  }
-
-  /** Moves the items with the higher hashes to a new leaf. Returns false if all are equal. */
-  #splitByHash(): boolean {
-    const collection = this.#collection
-    const leaf = this.#leaf
-    this.#enter(leaf)
-    const hashes: number[] = []
-    const sizes: number[] = []
-    for (; this.#read(); this.at = this.#next) {
-      hashes.push(this.hash)
-      sizes.push(this.itemBytes)
-    }
-    const sorted = [...hashes].sort((a, b) => a - b)
-    const lowest = sorted[0] as number
-    const pivot = sorted.find((hash, i) => hash > lowest && i >= sorted.length >>> 1)
-    if (pivot === undefined) return false
-    const movedBytes = sizes.reduce((sum, bytes, i) => ((hashes[i] as number) < pivot ? sum : sum + bytes), 0)
-    this.#addLeaf(leaf + 1, Math.max(LEAF_BYTES, 2 * movedBytes), pivot)
-    const { buffer } = collection
-    const target = collection.start + this.#ofLeaf(leaf + 1, AT)
-    this.#enter(leaf)
-    let keptEnd = this.at
-    let movedEnd = target
-    let moved = 0
-    for (const hash of hashes) {
-      this.#read()
-      const length = this.itemBytes
-      if (hash < pivot) {
-        buffer.copyWithin(keptEnd, this.at, this.#next)
-        keptEnd += length
-      } else {
-        buffer.copyWithin(movedEnd, this.at, this.#next)
-        movedEnd += length
-        moved++
-      }
-      this.at = this.#next
-    }
-    this.#changeLength(target - movedEnd, -moved)
-    this.#enter(leaf + 1)
-    this.#changeLength(movedEnd - target, moved)
-    return true
+  #grow(length: number): void {
+    const bytes = this.#leafEnd - this.#leafStart
+    const left = Math.max(0, LEAF_BYTES - bytes - length)
+    const offset = this.at - this.#leafStart
+    const rank = this.#rank
+    const extraBytes =
+      bytes === 0 ? left - (left % length) : bytes > LEAF_BYTES ? bytes >>> 3 : restOfClass(bytes + length)
+    this.#collection.grow(this.#firstLeaf + this.#leaf, length, extraBytes)
+    this.#enter(this.#leaf)
+    this.at += offset
+    this.#rank = rank
   }
 
   /**
-   * Moves the leaf to a block with room for `length` more bytes. The capacity at least doubles: so
-   * a leaf that cannot be divided, with equal hashes, is seldom copied.
+   * Finds a leaf for an item at the cursor: the previous one if the cursor is at its end and it is
+   * short enough. Else the present leaf is divided, and the cursor stays with the shorter part.
    */
-  #enlarge(length: number): void {
-    const collection = this.#collection
-    const bytes = this.#leafEnd - this.#leafStart
-    const capacity = bytes + Math.max(bytes, length)
-    const at = collection.allocateLeaf(capacity)
-    collection.buffer.copyWithin(collection.start + at, this.#leafStart, this.#leafEnd)
-    const entry = this.#entryAt(this.#leaf)
-    collection.free(uint32At(collection.buffer, entry + CAPACITY))
-    putUint32(collection.buffer, entry + AT, at)
-    putUint32(collection.buffer, entry + CAPACITY, capacity)
+  #splitAtCursor(length: number): void {
+    const leaf = this.#leaf
+    const before = this.at - this.#leafStart
+    if (before === 0 && leaf > 0 && this.#ofLeaf(leaf - 1, LENGTH) + length <= LEAF_BYTES) {
+      this.#enterEnd(leaf - 1)
+      return
+    }
+    this.#split(before, this.#rank, 0)
+    if (before < this.#leafEnd - this.at) this.#enterEnd(leaf)
+    else this.#enter(leaf + 1)
+  }
+
+  /**
+   * Divides the present leaf between its lowest and highest hash, and moves to the end of the part
+   * for a new item with `hash`. This item counts too, so it need not join a single long one. Has no
+   * effect if all hashes are equal.
+   */
+  #splitByHash(hash: number): void {
+    const { buffer } = this.#collection
+    const leaf = this.#leaf
+    let lowest = hash
+    let highest = hash
+    let items = 0
+    for (this.#enter(leaf); this.#read(); this.at = this.#next) {
+      const one = this.hash
+      hashes[items++] = one
+      lowest = Math.min(lowest, one)
+      highest = Math.max(highest, one)
+    }
+    if (lowest === highest) {
+      this.#enterEnd(leaf)
+      return
+    }
+    const pivot = Math.ceil((lowest + highest) / 2)
+    this.#enter(leaf)
+    let keptEnd = this.at
+    let kept = 0
+    for (let i = 0; this.#read(); i++) {
+      if ((hashes[i] as number) < pivot) {
+        if (keptEnd < this.at) buffer.copyWithin(keptEnd, this.at, this.#next)
+        keptEnd += this.itemBytes
+        kept++
+      } else movedItems.raw(buffer, this.at, this.#next)
+      this.at = this.#next
+    }
+    copyBytes(movedItems.buffer, 0, movedItems.length, buffer, keptEnd)
+    movedItems.recycle()
+    this.#split(keptEnd - this.#leafStart, kept, pivot)
+    this.#enterEnd(hash < pivot ? leaf : leaf + 1)
+  }
+
+  /** See `Leaves.split`. The caller enters a leaf afterwards. */
+  #split(bytes: number, items: number, hash: number): void {
+    this.#collection.split(this.#firstLeaf + this.#leaf, bytes, items, hash)
+    this.leaves++
   }
 
   /**
@@ -678,13 +577,13 @@ export class Sequence {
     if (!this.isHashed) return 0
     const { buffer } = this.#collection
     const firstAt = this.#entryAt(0) + HASH
-    const leaves = this.#field(LEAVES)
+    const { leaves } = this
     const leavesPerHash = leaves / 2 ** 32
     let low = 0
     let estimate = (hash * leavesPerHash) | 0
     for (let high = leaves - 1, step = 0; low < high; step++) {
       const leaf = step < ESTIMATED_STEPS ? Math.min(high, Math.max(low + 1, estimate)) : (low + high + 1) >>> 1
-      const distance = hash - uint32At(buffer, firstAt + leaf * DIRECTORY_ENTRY_BYTES)
+      const distance = hash - uint32At(buffer, firstAt - leaf * ENTRY_BYTES)
       if (distance >= 0) low = leaf
       else high = leaf - 1
       estimate = leaf + ((distance * leavesPerHash) | 0)
@@ -705,68 +604,24 @@ export class Sequence {
     const { buffer } = collection
     putUint32(buffer, entry + LENGTH, uint32At(buffer, entry + LENGTH) + bytes)
     putUint32(buffer, entry + ITEMS, uint32At(buffer, entry + ITEMS) + items)
-    this.#setField(TOTAL, this.#field(TOTAL) + items)
+    this.total += items
     collection.content += bytes
   }
 
-  #createDirectory(capacity: number): void {
+  #removeLeaves(from: number, to: number): void {
     const collection = this.#collection
-    const at = collection.allocate(capacity * DIRECTORY_ENTRY_BYTES)
-    const former = this.#field(DIRECTORY_CAPACITY)
-    if (former > 0) {
-      const from = collection.start + this.#field(AT)
-      collection.buffer.copyWithin(collection.start + at, from, from + this.#field(LEAVES) * DIRECTORY_ENTRY_BYTES)
-      collection.free(former * DIRECTORY_ENTRY_BYTES)
-    }
-    this.#setField(AT, at)
-    this.#setField(DIRECTORY_CAPACITY, capacity)
-  }
-
-  /** Adds an empty leaf. The caller enters a leaf afterwards. */
-  #addLeaf(position: number, capacity: number, hash: number): void {
-    const collection = this.#collection
-    const leaves = this.#field(LEAVES)
-    if (leaves === this.#field(DIRECTORY_CAPACITY)) this.#createDirectory(2 * leaves + 2)
-    const at = collection.allocateLeaf(capacity)
-    const entry = this.#entryAt(position)
-    const { buffer } = collection
-    collection.undoLog?.save(buffer, entry, this.#entryAt(leaves + 1))
-    buffer.copyWithin(entry + DIRECTORY_ENTRY_BYTES, entry, this.#entryAt(leaves))
-    putUint32(buffer, entry + AT, at)
-    putUint32(buffer, entry + LENGTH, 0)
-    putUint32(buffer, entry + CAPACITY, capacity)
-    putUint32(buffer, entry + ITEMS, 0)
-    putUint32(buffer, entry + HASH, hash)
-    this.#setField(LEAVES, leaves + 1)
-  }
-
-  #removeLeaves(position: number, end: number): void {
-    const collection = this.#collection
-    const { buffer } = collection
-    const entry = this.#entryAt(position)
-    for (let leaf = position; leaf < end; leaf++) collection.free(this.#ofLeaf(leaf, CAPACITY))
+    collection.remove(this.#firstLeaf + from, this.#firstLeaf + to)
+    this.leaves -= to - from
     // The first leaf begins at hash 0.
-    const hash = uint32At(buffer, entry + HASH)
-    collection.undoLog?.save(buffer, entry, this.#entryAt(this.#field(LEAVES)))
-    buffer.copyWithin(entry, this.#entryAt(end), this.#entryAt(this.#field(LEAVES)))
-    this.#setField(LEAVES, this.#field(LEAVES) - (end - position))
-    if (position === 0) putUint32(buffer, entry + HASH, hash)
+    if (from === 0) putUint32(collection.buffer, this.#entryAt(0) + HASH, 0)
   }
 
   #entryAt(leaf: number): number {
-    return this.#collection.start + this.#field(AT) + leaf * DIRECTORY_ENTRY_BYTES
+    return this.#collection.entryAt(this.#firstLeaf + leaf)
   }
 
   #ofLeaf(leaf: number, field: number): number {
     return uint32At(this.#collection.buffer, this.#entryAt(leaf) + field)
-  }
-
-  #field(field: number): number {
-    return uint32At(this.#collection.buffer, this.#collection.start + this.#fieldsAt + field)
-  }
-
-  #setField(field: number, value: number): void {
-    putUint32(this.#collection.buffer, this.#collection.start + this.#fieldsAt + field, value)
   }
 }
 
@@ -780,7 +635,7 @@ function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start:
 }
 
 /** FNV-1a with the finalizer of MurmurHash3, 32 bits. Part of the format of large collections. */
-function hashOf(bytes: Buffer, start: number, end: number): number {
+export function hashOf(bytes: Buffer, start: number, end: number): number {
   let hash = 0x811c9dc5
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)

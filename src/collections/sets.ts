@@ -7,7 +7,7 @@ import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
 import { type Call, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
-import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
+import { allItems, countItems, editForItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const SetCommand = codes('SetCommand', {
   /** Adds members. `count`: new members. */
@@ -38,7 +38,7 @@ function addMembers(call: Call): null {
     if (items.find(buffer, start, end)) continue
     if (call.count === 0) {
       args.end = at
-      collection.edit(items.overflowsFor(args), args.remainingBytes, items.longestFor(args))
+      editForItems(call)
       args.next()
     }
     items.add(buffer, at, end)

@@ -2,8 +2,9 @@
  * Commands on sorted sets. Items are members with their scores, as doubles. They are in order of
  * score, and for equal scores in byte order of the members.
  *
- * `collection.items` has this order. `collection.members` finds a member, also in a small sorted
- * set, where both are the same leaf. A large one has its items twice, so a change concerns both.
+ * `collection.items` has this order. `collection.members` finds the score of a member, also in a
+ * small sorted set, where both are the same leaf. In a large one, it is an index
+ * (`member-index.ts`), so a change concerns both.
  */
 
 import { compareBytes } from '../lib/bytes.ts'
@@ -14,6 +15,7 @@ import { EventCode } from '../model/key-event.ts'
 import { type Call, readRow, writeRow } from './call.ts'
 import { doubleAt, stringEnd, writeDouble } from './item-encoding.ts'
 import { randomItems, scanItems } from './items.ts'
+import { addToIndex, findMember, removeFromIndex, seekFound } from './member-index.ts'
 
 export const SortedSetCommand = codes('SortedSetCommand', {
   /**
@@ -89,7 +91,7 @@ function addMembers(call: Call): ErrorCode | null {
     const { at, start, end } = args.next()
     let score = args.double()
     const isAppended = (options & AddOption.InOrder) !== 0
-    const exists = !isAppended && members.find(buffer, start, end)
+    const exists = !isAppended && findMember(collection, buffer, start, end)
     const former = exists ? doubleAt(collection.buffer, members.keyEnd) : 0
     if ((options & AddOption.Increment) !== 0) {
       if (exists) score += former
@@ -101,26 +103,45 @@ function addMembers(call: Call): ErrorCode | null {
     item.reset()
     item.raw(buffer, at, end)
     writeDouble(item, score)
-    if (!call.changed) {
-      const { isLarge } = collection
-      collection.edit(1 + args.count() / 2, item.length + args.remainingBytes)
-      if (exists && collection.isLarge !== isLarge) members.find(buffer, start, end)
-    }
+    if (!call.changed && !editFrom(call, at, options) && exists) findMember(collection, buffer, start, end)
     if (exists) {
-      items.seekInOrder(former, buffer, start, end)
+      seekFound(collection, buffer, start, end)
+      if (collection.isLarge) collection.buffer.writeDoubleLE(score, members.valueStart)
       items.remove()
     }
     if (isAppended) items.end()
     else items.seekInOrder(score, buffer, start, end)
     items.insert(item.buffer, 0, item.length)
-    if (collection.isLarge) {
-      if (exists) collection.buffer.writeDoubleLE(score, members.valueStart)
-      else members.add(item.buffer, 0, item.length)
-    }
+    if (collection.isLarge && !exists) addToIndex(collection, buffer, start, end, score)
     if (!exists || (options & AddOption.CountChanges) !== 0) call.count++
     call.changed = true
   }
   return null
+}
+
+/**
+ * Calls `Collection.edit` for the members from position `first` of the arguments on. Returns
+ * whether the cursors are still valid.
+ */
+function editFrom({ args, collection }: Call, first: number, options: number): boolean {
+  const { buffer, end: present } = args
+  args.end = first
+  const count = args.count() / 2
+  let added = count
+  let bytes = args.remainingBytes
+  const hasRoom = collection.hasRoom(count, bytes)
+  // Members that only get another score may still fit.
+  while (!hasRoom && collection.length > 0 && args.hasMore) {
+    const { at, start, end } = args.next()
+    args.next()
+    if ((options & AddOption.IfExists) === 0 && !findMember(collection, buffer, start, end)) continue
+    added--
+    bytes -= args.end - at
+  }
+  args.end = present
+  // A new score can divide a leaf, but only new members count for a collection that stays small.
+  collection.edit(!collection.isLarge && collection.hasRoom(added, bytes) ? added : count, bytes)
+  return hasRoom
 }
 
 function isRefused(options: number, exists: boolean, former: number, score: number): boolean {
@@ -137,7 +158,8 @@ function getScores(call: Call): null {
   const { members } = collection
   while (args.hasMore) {
     const { start, end } = args.next()
-    if (members.find(args.buffer, start, end)) call.add(collection.buffer, members.valueStart, members.valueEnd)
+    if (findMember(collection, args.buffer, start, end))
+      call.add(collection.buffer, members.valueStart, members.valueEnd)
     else call.addNull()
   }
   return null
@@ -148,9 +170,9 @@ function removeMembers(call: Call): null {
   const { items, members } = collection
   while (args.hasMore) {
     const { start, end } = args.next()
-    if (!members.find(args.buffer, start, end)) continue
+    if (!findMember(collection, args.buffer, start, end)) continue
     collection.edit(0, 0)
-    items.seekInOrder(doubleAt(collection.buffer, members.keyEnd), args.buffer, start, end)
+    seekFound(collection, args.buffer, start, end)
     if (collection.isLarge) members.remove()
     items.remove()
     call.count++
@@ -164,13 +186,13 @@ function findRank(call: Call): null {
   const { items, members } = collection
   const options = args.integer()
   const { start, end } = args.next()
-  if (!members.find(args.buffer, start, end)) {
+  if (!findMember(collection, args.buffer, start, end)) {
     call.addNull()
     return null
   }
   const { valueStart, valueEnd } = members
   call.add(collection.buffer, valueStart, valueEnd)
-  items.seekInOrder(doubleAt(collection.buffer, members.keyEnd), args.buffer, start, end)
+  seekFound(collection, args.buffer, start, end)
   call.count = (options & RangeOption.Reversed) === 0 ? items.index : items.length - 1 - items.index
   return null
 }
@@ -268,7 +290,7 @@ function returnRange(call: Call, { options, from, to }: Range): void {
 }
 
 function removeRange({ collection }: Call, { from, to }: Range): void {
-  const { items, members } = collection
+  const { items } = collection
   if (to - from === items.length) {
     collection.create(ValueKind.SortedSet)
     return
@@ -276,10 +298,7 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
   collection.edit(0, 0)
   if (collection.isLarge) {
     items.seek(from)
-    for (let left = to - from; left > 0; left--, items.next()) {
-      members.find(collection.buffer, items.keyStart, items.keyEnd)
-      members.remove()
-    }
+    for (let left = to - from; left > 0; left--, items.next()) removeFromIndex(collection)
   }
   items.seek(from)
   items.remove(to - from)

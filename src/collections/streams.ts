@@ -87,12 +87,22 @@ function add(call: Call): ErrorCode | null {
   const headEnd = item.length
   writeString(item, id)
   writeString(item, args.rest())
-  collection.edit(1, item.length, 0)
+  // The trim comes first, so that only the trimmed stream has to fit. It may include the new entry.
+  const length = lengthOf(collection)
+  const trimmed = trimmedCount(collection, trim, id)
+  const removed = Math.min(trimmed, length)
+  const isKept = trimmed <= length
+  let bytes = (isKept ? item.length - headEnd : 0) + (collection.length === 0 ? headEnd : 0)
+  if (removed > 0 && !collection.hasRoom(1, bytes)) bytes -= bytesOfFirst(collection, removed)
+  collection.edit(1, bytes)
+  removeFirst(collection, removed)
   if (items.first()) items.replace(item.buffer, 0, headEnd)
   else items.insert(item.buffer, 0, headEnd)
-  items.end()
-  items.insert(item.buffer, headEnd, item.length)
-  if (removeFirst(collection, trim) > 0) call.event = EventCode.StreamAddAndTrim
+  if (isKept) {
+    items.end()
+    items.insert(item.buffer, headEnd, item.length)
+  }
+  if (trimmed > 0) call.event = EventCode.StreamAddAndTrim
   call.changed = true
   return null
 }
@@ -107,16 +117,28 @@ function readTrim(args: StringReader): Trim {
   return { threshold, limit: args.integer() }
 }
 
-/** Returns the number of removed entries. */
-function removeFirst(collection: Collection, { threshold, limit }: Trim): number {
-  const { items } = collection
-  if (typeof threshold !== 'number') seekId(collection, threshold)
-  const count = Math.min(limit, typeof threshold === 'number' ? lengthOf(collection) - threshold : items.index - 1)
-  if (count <= 0) return 0
+/** The number of entries that a trim removes, after one with the ID `added` has been added. */
+function trimmedCount(collection: Collection, { threshold, limit }: Trim, added: Buffer | null): number {
+  const length = lengthOf(collection) + (added === null ? 0 : 1)
+  if (typeof threshold === 'number') return Math.max(0, Math.min(limit, length - threshold))
+  if (added !== null && added.compare(threshold) < 0) return Math.min(limit, length)
+  seekId(collection, threshold)
+  return Math.max(0, Math.min(limit, collection.items.index - 1))
+}
+
+/** The size of the first `count` entries. */
+function bytesOfFirst({ items }: Collection, count: number): number {
+  items.first()
+  const headBytes = items.itemBytes
+  items.seek(1 + count)
+  return items.offset - headBytes
+}
+
+function removeFirst(collection: Collection, count: number): void {
+  if (count === 0) return
   collection.edit(0, 0)
-  items.seek(1)
-  items.remove(count)
-  return count
+  collection.items.seek(1)
+  collection.items.remove(count)
 }
 
 /** The sign of the difference between the ID at the cursor and `id`. */
@@ -168,7 +190,7 @@ function create(call: Call): ErrorCode | null {
   item.reset()
   writeString(item, HEAD_ID)
   writeString(item, last)
-  collection.edit(1, item.length + args.remainingBytes)
+  collection.edit(1 + args.count(), item.length + args.remainingBytes)
   collection.items.first()
   collection.items.insert(item.buffer, 0, item.length)
   for (let previous = HEAD_ID; args.hasMore; ) {
@@ -187,7 +209,8 @@ export const STREAM_COMMANDS = tableOf(StreamCommand, {
   Add: writeRow(ValueKind.Stream, EventCode.StreamAdd, add),
   Extend: writeRow(ValueKind.Stream, EventCode.StreamAdd, (call) => (call.collection.length === 0 ? null : add(call))),
   Trim: writeRow(ValueKind.Stream, EventCode.StreamTrim, (call) => {
-    call.count = removeFirst(call.collection, readTrim(call.args))
+    call.count = trimmedCount(call.collection, readTrim(call.args), null)
+    removeFirst(call.collection, call.count)
     call.changed = call.count > 0
     return null
   }),

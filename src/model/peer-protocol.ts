@@ -4,8 +4,8 @@
  * overlap. Fields may be appended within a version, and members ignore unknown fields.
  * Version 1 is that of Jackdaw 0.1.0.
  */
-export const PROTOCOL_MIN = 2
-export const PROTOCOL_MAX = 2
+export const PROTOCOL_MIN = 3
+export const PROTOCOL_MAX = 3
 
 /** The end of each message about a member or a data directory with an unsupported format. */
 export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/guides/backup.md)'

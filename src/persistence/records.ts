@@ -40,7 +40,7 @@ export const RECORD_FEATURE_LEVEL = 8
 export const RECORD_MEMORY_LIMIT = 9
 
 const MAGIC = 'JDKDATA'
-const VERSION = 6
+const VERSION = 7
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 16

@@ -16,6 +16,7 @@ import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { type CollectionKind, ValueKind } from '../../src/model/item.ts'
+import { equalHashes } from './stored.ts'
 
 const test = suite('refused changes')
 
@@ -124,7 +125,7 @@ for (const { name, kind, add, remove } of KINDS) {
       }
       if (step % 100 === 0) assert.equal(stored.items.sort(), [...model].sort(), `step ${step}`)
     }
-    assert.ok(stored.refused > 100, `${stored.refused} refused`)
+    assert.ok(stored.refused > 30, `${stored.refused} refused`)
     assert.ok(stored.changedInPlace > 100, `${stored.changedInPlace} changed in place`)
   })
 }
@@ -162,33 +163,6 @@ for (const { name, kind, add, remove } of KINDS) {
       }
     }
   })
-}
-
-/** FNV-1a, as in `sequence.ts`. */
-function hashOf(text: string, from: number): number {
-  let hash = from
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash
-}
-
-/** Returns 2^n members with the same hash: each part has two forms that lead to the same state. */
-function equalHashes(parts: number): string[] {
-  let members = ['']
-  let state = 0x811c9dc5 | 0
-  for (let part = 0; part < parts; part++) {
-    const seen = new Map<number, string>()
-    for (let i = 0; ; i++) {
-      const text = Math.imul(i, 0x9e3779b1).toString(36).padStart(7, '0')
-      const next = hashOf(text, state)
-      const other = seen.get(next)
-      seen.set(next, text)
-      if (other === undefined) continue
-      members = members.flatMap((member) => [member + text, member + other])
-      state = next
-      break
-    }
-  }
-  return members
 }
 
 test('members with equal hashes are seldom copied', () => {

@@ -108,8 +108,12 @@ test('a trial ends with the command that empties the collection, or that reaches
 
 test('in a full store, only a command that needs a larger value fails', () => {
   const commands = ['short', 'x'.repeat(50_000)].map((element) => commandOf(ListCommand.PushRight, element))
+  // A new list has no room to grow.
+  const grown = new CommandRunner()
+  const push = commands[0] as Buffer
+  grown.run(push, 0, push.length, listOf(5000))
   const errors = new Trial()
-    .tryAll(listOf(5000), [], commands, { ...NO_LIMITS, isFull: true })
+    .tryAll(stored(grown.collection), [], commands, { ...NO_LIMITS, isFull: true })
     .map(({ error }) => error)
   assert.deepEqual(errors, [null, 'OUT_OF_MEMORY'])
 })

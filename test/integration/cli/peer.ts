@@ -69,11 +69,11 @@ export class Peer {
     return known
   }
 
-  /** The size of a large collection of Jackdaw without its free blocks and unused end. */
-  liveBytes(name: string): number {
+  /** The size of a large collection of Jackdaw without its unused bytes. */
+  packedBytes(name: string): number {
     const [key, entry] = [Buffer.from(name), new Entry()]
     if (this.#store?.peek(key, 0, key.length, entry, slotOf(key)) !== true) throw new Error(`there is no ${name}`)
-    return new Collection().open(entry.value, entry.valueStart, entry.valueEnd).live
+    return new Collection().open(entry.value, entry.valueStart, entry.valueEnd).packedBytes
   }
 
   /** The `dump.rdb` of a Redis server. */

@@ -96,7 +96,10 @@ test('a set or hash that is stored in parts needs about as much memory as before
       await from.client().command(['HSET', 'hash', ...items])
     }
     assert.equal(await to.load(await from.lines()), [2, []])
-    const [before, after] = [from.liveBytes('set') + from.liveBytes('hash'), to.liveBytes('set') + to.liveBytes('hash')]
+    const [before, after] = [
+      from.packedBytes('set') + from.packedBytes('hash'),
+      to.packedBytes('set') + to.packedBytes('hash'),
+    ]
     assert.ok(after < 1.1 * before, `${after} instead of ${before} bytes`)
   } finally {
     for (const peer of [from, to]) await peer.close()

@@ -267,13 +267,13 @@ test('packets of another cluster are foreign, and an unknown header is malformed
 })
 
 for (const [min, max, meets] of [
-  [2, 2, true],
-  [2, 5, true],
-  [0, 2, true],
-  [3, 4, false],
-  [1, 1, false],
+  [3, 3, true],
+  [3, 5, true],
+  [0, 3, true],
+  [4, 5, false],
+  [1, 2, false],
 ] as const) {
-  test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 2`, () => {
+  test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 3`, () => {
     const packet = codec.encodePacket([])
     packet.set([min, max, max], PACKET_HEAD_BYTES - 4)
     assert.equal(codec.decodePacket(packet), meets ? { ok: true, value: [] } : { ok: false, reason: 'protocol' })

@@ -1,0 +1,225 @@
+/**
+ * Leaves: where the leaves of a large collection are in its value. The value is a slotted page:
+ *
+ *     header | blocks, up to `used` | gap | directory
+ *
+ * Each leaf has a block, and an entry in the directory, which grows from the end of the value
+ * towards the blocks. A leaf that outgrows its block moves to a free block of the right size, or
+ * into the gap. If the gap is too short, the blocks are moved together in place. So a change
+ * succeeds whenever the header, the items and the directory fit into the value. `collection.ts`
+ * makes sure of that beforehand.
+ *
+ * The header ends with the position of the first free block of each size class, and each free block
+ * begins with the position of the next one. Without these lists, inserts at random places would
+ * fill the gap with about ten times their size.
+ */
+import assert from 'node:assert/strict'
+import { NO_BYTES } from '../lib/bytes.ts'
+import { putUint32, uint32At } from './item-encoding.ts'
+import type { UndoLog } from './undo-log.ts'
+
+/** The usual limit of a leaf. A change moves half of this, and a scan steps over the items. */
+export const LEAF_BYTES = 1024
+/** The size classes of blocks are multiples of this, up to `LEAF_BYTES`. */
+const CLASS_BYTES = 64
+
+const FREE_LISTS_AT = 28
+export const HEADER_BYTES: number = FREE_LISTS_AT + (4 * LEAF_BYTES) / CLASS_BYTES
+
+/** The size of a leaf in the directory, and its fields: 32 bits each. */
+export const ENTRY_BYTES = 20
+export const AT = 0
+export const LENGTH = 4
+export const CAPACITY = 8
+export const ITEMS = 12
+export const HASH = 16
+
+/** Above the number of leaves of any collection. */
+const MAX_LEAVES = 2 ** 24
+
+/** For sorting: the position of a block times `MAX_LEAVES`, plus the number of its leaf. */
+let blockOrder = new Float64Array(0)
+
+/** The bytes that are missing to the next size class. */
+export function restOfClass(bytes: number): number {
+  return -bytes & (CLASS_BYTES - 1)
+}
+
+export class Leaves {
+  /** Gets the bytes of a large collection before they change. */
+  undoLog: UndoLog | null = null
+  /** The value is `buffer[start, end)`. */
+  buffer: Buffer = NO_BYTES
+  start = 0
+  end = 0
+  /** The end of the last block, from the start of the value. */
+  used = 0
+  /** Size of all items. */
+  content = 0
+  /** Number of entries in the directory. */
+  leaves = 0
+
+  /** The size of the value without any unused byte. */
+  get packedBytes(): number {
+    return HEADER_BYTES + this.content + this.leaves * ENTRY_BYTES
+  }
+
+  /** The end of the gap, from the start of the value. */
+  get directoryAt(): number {
+    return this.end - this.start - this.leaves * ENTRY_BYTES
+  }
+
+  /** The position of an entry in `buffer`. */
+  entryAt(leaf: number): number {
+    return this.end - (leaf + 1) * ENTRY_BYTES
+  }
+
+  /**
+   * Divides a leaf and its block after `bytes` and `items`. The second part becomes the next leaf,
+   * with `hash`. Other blocks may move. O(leaves).
+   */
+  split(leaf: number, bytes: number, items: number, hash: number): void {
+    if (this.used + ENTRY_BYTES > this.directoryAt) this.compact(ENTRY_BYTES)
+    const { buffer } = this
+    const first = this.entryAt(leaf)
+    const last = this.entryAt(this.leaves++)
+    this.undoLog?.save(buffer, last, first + ENTRY_BYTES)
+    buffer.copyWithin(last, last + ENTRY_BYTES, first)
+    const second = first - ENTRY_BYTES
+    putUint32(buffer, second + AT, uint32At(buffer, first + AT) + bytes)
+    putUint32(buffer, second + LENGTH, uint32At(buffer, first + LENGTH) - bytes)
+    putUint32(buffer, second + CAPACITY, uint32At(buffer, first + CAPACITY) - bytes)
+    putUint32(buffer, second + ITEMS, uint32At(buffer, first + ITEMS) - items)
+    putUint32(buffer, second + HASH, hash)
+    putUint32(buffer, first + LENGTH, bytes)
+    putUint32(buffer, first + CAPACITY, bytes)
+    putUint32(buffer, first + ITEMS, items)
+  }
+
+  /** Adds an empty leaf after all others, in a value that is being built. */
+  append(hash: number): void {
+    const entry = this.entryAt(this.leaves++)
+    putUint32(this.buffer, entry + AT, this.used)
+    putUint32(this.buffer, entry + HASH, hash)
+  }
+
+  /** Removes the leaves from `from` to before `to`. O(leaves). */
+  remove(from: number, to: number): void {
+    for (let leaf = from; leaf < to; leaf++) this.#free(this.entryAt(leaf))
+    const last = this.entryAt(this.leaves - 1)
+    this.undoLog?.save(this.buffer, last, this.entryAt(from - 1))
+    this.buffer.copyWithin(last + (to - from) * ENTRY_BYTES, last, this.entryAt(to - 1))
+    this.leaves -= to - from
+  }
+
+  /**
+   * Gives a leaf room for `bytes` more, and for `extraBytes` if the gap has them. Other blocks may
+   * move.
+   */
+  grow(leaf: number, bytes: number, extraBytes: number): void {
+    const { buffer, start } = this
+    const entry = this.entryAt(leaf)
+    const at = uint32At(buffer, entry + AT)
+    const length = uint32At(buffer, entry + LENGTH)
+    const isLast = at + uint32At(buffer, entry + CAPACITY) === this.used
+    let capacity = length + bytes + extraBytes
+    let to = isLast ? 0 : this.#takeFree(capacity)
+    if (to === 0) {
+      to = isLast ? at : this.used
+      if (to + length + bytes > this.directoryAt) {
+        this.#makeLast(entry, bytes)
+        this.grow(leaf, bytes, extraBytes)
+        return
+      }
+      capacity = Math.min(capacity, this.directoryAt - to)
+      this.used = to + capacity
+    }
+    this.undoLog?.save(buffer, start + to, start + to + capacity)
+    if (to !== at) {
+      buffer.copyWithin(start + to, start + at, start + at + length)
+      this.#free(entry)
+    }
+    putUint32(buffer, entry + AT, to)
+    putUint32(buffer, entry + CAPACITY, capacity)
+  }
+
+  /**
+   * Moves the blocks together, so that the gap has `gapBytes` and at least half of the other unused
+   * bytes. With the other half, blocks stay in their size classes.
+   * O(size of the value).
+   */
+  compact(gapBytes: number): void {
+    const { buffer, start, leaves } = this
+    const unusedBytes = this.end - start - this.packedBytes - gapBytes
+    assert(unusedBytes >= 0, 'a command adds no more to a collection than it has announced')
+    let keptBytes = unusedBytes >>> 1
+    this.undoLog?.save(buffer, start, this.end)
+    buffer.fill(0, start + FREE_LISTS_AT, start + HEADER_BYTES)
+    if (blockOrder.length < leaves) blockOrder = new Float64Array(2 * leaves)
+    for (let leaf = 0; leaf < leaves; leaf++)
+      blockOrder[leaf] = uint32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
+    blockOrder.subarray(0, leaves).sort()
+    // Adjacent blocks are moved as one run, which ends at `runEnd` and will end at `to`.
+    let to = HEADER_BYTES
+    let runStart = to
+    let runEnd = to
+    for (let i = 0; i < leaves; i++) {
+      const at = Math.floor((blockOrder[i] as number) / MAX_LEAVES)
+      const entry = this.entryAt((blockOrder[i] as number) - at * MAX_LEAVES)
+      const length = uint32At(buffer, entry + LENGTH)
+      const capacity = Math.min(uint32At(buffer, entry + CAPACITY), length + Math.min(keptBytes, restOfClass(length)))
+      keptBytes -= capacity - length
+      putUint32(buffer, entry + AT, to)
+      putUint32(buffer, entry + CAPACITY, capacity)
+      if (capacity === 0) continue
+      if (at !== runEnd) {
+        this.#moveRun(runStart, runEnd, to)
+        runStart = at
+      }
+      runEnd = at + capacity
+      to += capacity
+    }
+    this.#moveRun(runStart, runEnd, to)
+    this.used = to
+  }
+
+  /** `compact`, after which a leaf has the last block, so that it can grow into the gap. */
+  #makeLast(entry: number, gapBytes: number): void {
+    const { buffer, start } = this
+    const at = start + uint32At(buffer, entry + AT)
+    const items = Buffer.from(buffer.subarray(at, at + uint32At(buffer, entry + LENGTH)))
+    putUint32(buffer, entry + LENGTH, 0)
+    this.compact(gapBytes)
+    putUint32(buffer, entry + AT, this.used)
+    putUint32(buffer, entry + LENGTH, items.length)
+    putUint32(buffer, entry + CAPACITY, items.length)
+    this.used += items.copy(buffer, start + this.used)
+  }
+
+  /** Puts the block of a leaf into the list of the largest class that it can hold. */
+  #free(entry: number): void {
+    const { buffer, start } = this
+    const sizeClass = Math.floor(Math.min(uint32At(buffer, entry + CAPACITY), LEAF_BYTES) / CLASS_BYTES)
+    if (sizeClass === 0) return
+    const list = start + FREE_LISTS_AT + 4 * (sizeClass - 1)
+    const at = uint32At(buffer, entry + AT)
+    this.undoLog?.save(buffer, start + at, start + at + 4)
+    putUint32(buffer, start + at, uint32At(buffer, list))
+    putUint32(buffer, list, at)
+  }
+
+  /** Returns the position of a free block with room for `bytes`, or 0. */
+  #takeFree(bytes: number): number {
+    if (bytes > LEAF_BYTES) return 0
+    const { buffer, start } = this
+    const list = start + FREE_LISTS_AT + 4 * (Math.ceil(bytes / CLASS_BYTES) - 1)
+    const at = uint32At(buffer, list)
+    if (at !== 0) putUint32(buffer, list, uint32At(buffer, start + at))
+    return at
+  }
+
+  #moveRun(from: number, end: number, newEnd: number): void {
+    const { start } = this
+    if (end !== newEnd) this.buffer.copyWithin(start + from + newEnd - end, start + from, start + end)
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Member index: finds the score of a member of a large sorted set. `Collection.members` is a hashed
+ * sequence with a key and the score for each member.
+ *
+ * A short member is its own key. The key of a long one is abbreviated to its first bytes and its
+ * hash, so that the member is stored only once. Two members can have the same abbreviation. Its
+ * score therefore counts only if `Collection.items` has the member with this score.
+ */
+import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString } from './item-encoding.ts'
+import { hashOf, type Sequence } from './sequence.ts'
+
+/** Members of this length or more are abbreviated to it. Higher: faster lookups, more memory. */
+const KEY_BYTES = 24
+const PREFIX_BYTES = KEY_BYTES - 4
+/** The longest item of the index: a key and a double, with their lengths. */
+const MAX_ITEM_BYTES = KEY_BYTES + 10
+/** A scan returns at least one member for so many that it has read. See `scanMembers`. */
+const READS_PER_SCANNED = 32
+
+/** See `Collection`. */
+interface SortedSet {
+  readonly buffer: Buffer
+  readonly isLarge: boolean
+  readonly items: Sequence
+  readonly members: Sequence
+}
+
+const abbreviation = Buffer.alloc(KEY_BYTES)
+const item = new ByteWriter()
+
+/** The result is valid until the next call. */
+function abbreviate(member: Buffer, start: number, end: number): Buffer {
+  copyBytes(member, start, start + PREFIX_BYTES, abbreviation, 0)
+  putUint32(abbreviation, PREFIX_BYTES, hashOf(member, start, end))
+  return abbreviation
+}
+
+/** The most by which the index grows for `items` new items of together `bytes`. */
+export function indexBytesFor(items: number, bytes: number): number {
+  return Math.min(bytes, items * MAX_ITEM_BYTES)
+}
+
+/** Moves `members` to the score of a member, also in a small sorted set. May move `items`. */
+export function findMember(set: SortedSet, member: Buffer, start: number, end: number): boolean {
+  const { buffer, items, members } = set
+  if (!set.isLarge || end - start < KEY_BYTES) return members.find(member, start, end)
+  const key = abbreviate(member, start, end)
+  for (let more = members.find(key, 0, KEY_BYTES); more; more = members.findNext(key, 0, KEY_BYTES)) {
+    const score = doubleAt(buffer, members.keyEnd)
+    const isItem = items.seekInOrder(score, member, start, end)
+    if (isItem && items.hasKey(member, start, end) && doubleAt(buffer, items.keyEnd) === score) return true
+  }
+  return false
+}
+
+/** Moves `items` to the member that `findMember` has just found. */
+export function seekFound(set: SortedSet, member: Buffer, start: number, end: number): void {
+  if (!set.isLarge || end - start < KEY_BYTES)
+    set.items.seekInOrder(doubleAt(set.buffer, set.members.keyEnd), member, start, end)
+}
+
+export function addToIndex({ members }: SortedSet, member: Buffer, start: number, end: number, score: number): void {
+  item.reset()
+  if (end - start < KEY_BYTES) writeString(item, member, start, end)
+  else writeString(item, abbreviate(member, start, end))
+  writeDouble(item, score)
+  members.add(item.buffer, 0, item.length)
+}
+
+/** Adds the members of encoded items to the index. */
+export function indexMembers(set: SortedSet, items: Buffer): void {
+  for (let at = 0; at < items.length; ) {
+    const end = stringEnd(items, at)
+    addToIndex(set, items, contentStart(items, at), end, doubleAt(items, end))
+    at = stringEnd(items, end)
+  }
+}
+
+/** Removes the member at the cursor of `items` from the index. */
+export function removeFromIndex({ buffer, items, members }: SortedSet): void {
+  const { keyStart, keyEnd } = items
+  if (keyEnd - keyStart < KEY_BYTES) members.find(buffer, keyStart, keyEnd)
+  else {
+    const key = abbreviate(buffer, keyStart, keyEnd)
+    members.find(key, 0, KEY_BYTES)
+    while (doubleAt(buffer, members.keyEnd) !== doubleAt(buffer, keyEnd)) members.findNext(key, 0, KEY_BYTES)
+  }
+  members.remove()
+}
+
+/**
+ * `Sequence.scan` for a large sorted set. `visit` gets the sequence that is at the member.
+ *
+ * An abbreviated member is found by reading all members with its score and its first bytes. If
+ * these are many, the call returns more than `count`, so that a whole scan stays O(n).
+ */
+export function scanMembers(set: SortedSet, from: number, count: number, visit: (at: Sequence) => void): number {
+  const { buffer, items, members } = set
+  /** The position in the index of one member of each group with the same score and prefix. */
+  const groups = new Map<string, number>()
+  let next = from
+  let scanned = 0
+  const scan = (more: number): void => {
+    next = members.scan(next, more, () => {
+      const { keyStart, keyEnd } = members
+      scanned++
+      if (keyEnd - keyStart < KEY_BYTES) visit(members)
+      else groups.set(buffer.toString('latin1', keyStart, keyStart + PREFIX_BYTES) + doubleAt(buffer, keyEnd), keyStart)
+    })
+  }
+  scan(count)
+  let reads = 0
+  for (const at of groups.values()) readGroup(set, at, () => reads++)
+  if (next !== 0 && reads > READS_PER_SCANNED * scanned) scan(reads / READS_PER_SCANNED - scanned)
+  for (const at of groups.values())
+    readGroup(set, at, () => {
+      const hash = hashOf(abbreviate(buffer, items.keyStart, items.keyEnd), 0, KEY_BYTES)
+      if (hash >= from && (next === 0 || hash < next)) visit(items)
+    })
+  return next
+}
+
+/** Moves `items` to each long member with the prefix and the score of the abbreviation at `at`. */
+function readGroup({ buffer, items }: SortedSet, at: number, visit: () => void): void {
+  const score = doubleAt(buffer, at + KEY_BYTES)
+  const end = at + PREFIX_BYTES
+  for (let more = items.seekInOrder(score, buffer, at, end); more; more = items.next()) {
+    const { keyStart, keyEnd } = items
+    if (doubleAt(buffer, keyEnd) !== score) return
+    if (compareBytes(buffer, keyStart, Math.min(keyEnd, keyStart + PREFIX_BYTES), buffer, at, end) !== 0) return
+    if (keyEnd - keyStart >= KEY_BYTES) visit()
+  }
+}
