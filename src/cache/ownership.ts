@@ -57,8 +57,8 @@ export interface SlotOwnership {
   readonly hasCongestedReplica: boolean
   /** Whether a replica exceeds its memory limit, because atomic units were admitted. O(members). */
   readonly hasReplicaOverLimit: boolean
-  /** False if the slot has replicas, and one of its copies is too full for a further entry. */
-  copiesHaveRoom(slot: number): boolean
+  /** False if the slot has replicas, and a copy has no room for more than `bytes`, default 0. */
+  copiesHaveRoom(slot: number, bytes?: number): boolean
   /** Like `Store.makeRoom`, for the replicas of the slot. */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
   /** `here`, the name of the primary, or `null` if none is known or the slot is locked. */

@@ -251,8 +251,8 @@ export class Replication {
     return false
   }
 
-  copiesHaveRoom(slot: number): boolean {
-    return this.#evictions.roomBytes(this.#replicas.of(slot)) > 0
+  copiesHaveRoom(slot: number, bytes: number = 0): boolean {
+    return this.#evictions.roomBytes(this.#replicas.of(slot)) > bytes
   }
 
   /** See `Evictions.prepare`. */

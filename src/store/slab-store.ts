@@ -446,9 +446,11 @@ export class SlabStore implements Store {
     return isDone
   }
 
-  mayGrow(bytes: number, nowMs: number): boolean {
-    this.#evictor.begin(nowMs, 0)
-    return this.unit.admission === 'admitted' || this.#evictor.mayProvide(Math.ceil(bytes / UNIT_BYTES))
+  mayGrow(moreBytes: number, bytes: number, nowMs: number): boolean {
+    const evictor = this.#evictor
+    evictor.begin(nowMs, 0)
+    if (this.unit.admission === 'admitted') return true
+    return evictor.fits(Math.ceil(bytes / UNIT_BYTES)) && evictor.mayProvide(Math.ceil(moreBytes / UNIT_BYTES))
   }
 
   hasRoom(nowMs: number): boolean {

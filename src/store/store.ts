@@ -209,8 +209,8 @@ export interface Store {
   /** Whether a further small entry can be stored. Evicts others if the policy allows that. */
   hasRoom(nowMs: number): boolean
 
-  /** False if an entry that grows by `bytes` would be refused. Removes nothing. O(1). */
-  mayGrow(bytes: number, nowMs: number): boolean
+  /** False if an entry that grows by `moreBytes` to `bytes` would be refused. Removes nothing. */
+  mayGrow(moreBytes: number, bytes: number, nowMs: number): boolean
 
   /** The slots that the store evicts from. The set may change later. Default: all. */
   ownSlots: SlotSet

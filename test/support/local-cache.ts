@@ -26,6 +26,8 @@ export interface LocalCacheOptions {
   readonly confirmable?: SlotOwnership['hasReplica']
   /** Simulates a replica that never catches up. */
   readonly congested?: boolean
+  /** Simulates a full replica. */
+  readonly copiesHaveRoom?: SlotOwnership['copiesHaveRoom']
 }
 
 export interface LocalCache {
@@ -72,7 +74,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
         return () => {}
       },
       hasReplicaOverLimit: false,
-      copiesHaveRoom: () => true,
+      copiesHaveRoom: options.copiesHaveRoom ?? (() => true),
       makeRoomInCopies: () => true,
       staleMs: () => Number.POSITIVE_INFINITY,
       refreshCopy: () => {},

@@ -118,7 +118,9 @@ export class OperationRunner {
     this.#hybrid = hybrid
     this.#name = name
     this.#maxValueBytes = maxValueBytes
-    this.#commands.collection.mayGrow = (bytes) => store.mayGrow(bytes, hybrid.physicalMs())
+    this.#commands.collection.mayGrow = (moreBytes, bytes) =>
+      store.mayGrow(moreBytes, bytes, hybrid.physicalMs()) &&
+      (store.unit.admission === 'admitted' || ownership.copiesHaveRoom(this.state.slot, moreBytes))
     this.#leases = new LeaseEntries(store, ownership, hybrid, name)
   }
 

@@ -78,7 +78,7 @@ export class SlotLocks {
     this.#context = context
     this.#disk = new DiskWait(context.store)
     this.#onUnlocked = onUnlocked
-    this.#commands.collection.mayGrow = (bytes) => context.store.mayGrow(bytes, context.hybrid.physicalMs())
+    this.#commands.collection.mayGrow = (more, bytes) => context.store.mayGrow(more, bytes, context.hybrid.physicalMs())
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond) => this.lock(request, respond))

@@ -128,4 +128,18 @@ test('a collection that grows faster than the store is swept evicts a few entrie
   assert.ok(most < 1000, `${most} entries were evicted at once`)
 })
 
+for (const full of ['store', 'replica']) {
+  test(`a push that does not fit into the ${full} is refused without a copy`, () => {
+    const copiesHaveRoom = (_slot: number, bytes = 0): boolean => full === 'store' || bytes < MIB / 4
+    const local = localCache({ maxMemoryBytes: 8 * MIB, clock: new FakeClock(), copiesHaveRoom })
+    const command = new ByteWriter().u8(ListCommand.PushRight)
+    writeString(command, Buffer.alloc(50_000))
+    const isPushed = (): boolean =>
+      ask(local.cache, operationOf(Op.WriteCollection, 'list', command.toBuffer())).state === 'done'
+    while (isPushed());
+    assert.ok(stored(local, 'list').bytes < (full === 'store' ? 8 : 3) * MIB)
+    assert.ok(copiedBytes(() => assert.not(isPushed())) < 200_000)
+  })
+}
+
 test.run()
