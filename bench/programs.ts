@@ -57,6 +57,15 @@ const RUNS = {
       text: 'the longest PING. Both members and the client share two cores.',
     },
   ],
+  sizes: [
+    {
+      title: 'Memory of collections',
+      command: 'collection-sizes.ts',
+      text:
+        'bytes in Jackdaw / in Valkey, at the worst moment while a collection of these items is created, grows or ' +
+        'shrinks to this length. Goal: at most 1.5 from 1 kB on, if the items average 64 bytes or more.',
+    },
+  ],
   invalidation: [
     {
       title: 'Invalidation in a cluster',

@@ -6,8 +6,8 @@
  * `--rounds N` sets the number of rounds (5), except for the programs of `programs.ts`.
  * `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
- * latency, cluster, failover, stop, patience, unsharded, collections, invalidation, near, console,
- * scale, deployments, kubernetes and scenarios.
+ * latency, cluster, failover, stop, patience, unsharded, collections, sizes, invalidation, near,
+ * console, scale, deployments, kubernetes and scenarios.
  * `--report FILE` is the input of the last two.
  * `--traces FOLDER` has further traces for `misses` and `full`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
@@ -156,6 +156,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return has('valkey-server') && hasNetwork() ? measurePrograms('collections', plan) : null
   },
 
+  async sizes(plan) {
+    return has('valkey-server') ? measurePrograms('sizes', plan) : null
+  },
+
   invalidation: (plan) => measurePrograms('invalidation', plan),
 
   near: (plan) => measurePrograms('near', plan),
@@ -190,6 +194,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench near': { page: PARTS_PAGE, names: ['near'] },
   'bench console': { page: PARTS_PAGE, names: ['console'] },
   'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
+  'bench sizes': { page: 'docs/operating/sizing.md', names: ['sizes'] },
   'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
   'bench full': { page: 'docs/concepts/eviction.md', names: ['full'] },
