@@ -5,8 +5,8 @@
  * Results come by callback: during the call if this member serves the slot, later if the request
  * was forwarded or had to wait. Hot paths therefore create no promises. Each callback is called
  * exactly once, at the latest after `forwardTimeoutMs` and the time on the network, with an error
- * from `model/errors.ts` if necessary. An `Outcome` and its entry are valid until the callback
- * returns or calls the cache again.
+ * from `model/errors.ts` if necessary. A wait for room (`response-room.ts`) has no time limit. An
+ * `Outcome` and its entry are valid until the callback returns or calls the cache again.
  *
  * The limits for keys and values are checked here, so they are equal for all protocols. A rejected
  * request has changed nothing.
@@ -24,6 +24,7 @@ import type { Limits } from './context.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
 import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
 import type { Call } from './remote/member-calls.ts'
+import type { ResponseRoom } from './response-room.ts'
 import type { Topology } from './topology/topology.ts'
 
 export type { Limits } from './context.ts'
@@ -68,6 +69,8 @@ export interface AtomicRequest {
   /** When the writes count as acknowledged. */
   readonly ack: AckMode
   readonly requester: Requester | null
+  /** The request begins when this has room for results of an unknown size. */
+  readonly room?: ResponseRoom | null
   readonly timing?: Timing
   /** The `Operation.origin` of all operations. */
   readonly origin: string
@@ -158,8 +161,8 @@ export interface Cluster {
   /** With `persistSync: always`, waits until the writes on this member are on its disk. */
   sync(done: (error: CacheError | null) => void): void
   /**
-   * True if this member is the only one. Then all calls of a `Cache` except `scan` and writes of
-   * large values call back immediately.
+   * True if this member is the only one. Then all calls of a `Cache` except `scan`, writes of
+   * large values and requests that wait for room call back immediately.
    */
   readonly alone: boolean
 
@@ -294,7 +297,8 @@ export interface Cache {
    * fails (see `Outcome.error`) does not stop the others. `Op.Require` skips operations that
    * depend on it. `each` is called in order for every operation that was not skipped, before
    * `done`. After an error, nothing was executed, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`.
-   * The strongest requested acknowledgement applies to all.
+   * The strongest requested acknowledgement applies to all. If an operation may return a value, the
+   * transaction begins when the `room` of that operation has room for results of an unknown size.
    *
    * Keys of one slot cost one message to its primary. Keys of several slots are locked first (see
    * `locks/cross-slot.ts`).

@@ -1,12 +1,12 @@
 import { buffers } from '../lib/buffer-pool.ts'
-import type { CacheError, Done } from '../model/errors.ts'
+import type { Done } from '../model/errors.ts'
 import { slotOf } from '../model/slot.ts'
 import type { AtomicHandler, AtomicRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
 import { type BatchResponses, BatchRunner } from './execute/batch-runner.ts'
 import { DiskWait } from './execute/disk-wait.ts'
-import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
+import { Executor, type Finished, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
 import { OperationRunner } from './execute/operation-runner.ts'
@@ -21,6 +21,7 @@ import {
   type OperationBatch,
   type Outcome,
   operationRow,
+  returnsValue,
 } from './operation.ts'
 import { CONFIRM_SHARE } from './options.ts'
 import type { SlotOwnership } from './ownership.ts'
@@ -29,9 +30,10 @@ import { BatchServer } from './remote/batch-server.ts'
 import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
 import { FunctionCalls, type RunUnit } from './remote/function-calls.ts'
-import { keysOf, transactionRequest } from './remote/remote-request.ts'
+import { keysOf, type RemoteRequest, transactionRequest } from './remote/remote-request.ts'
 import { RequestRouter } from './remote/request-router.ts'
 import { isReplicaRead, ReplicaReads } from './replica-reads.ts'
+import { NoRoomError, type ResponseRoom, UNKNOWN_BYTES, whenRoom } from './response-room.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
 import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
@@ -123,13 +125,26 @@ export class ClusterCache {
     }
     this.#counters.localTotal++
     if (operation.ack !== AckMode.Local || this.#disk.delays(operation)) {
-      operation.batch = EXECUTED
-      this.#executor.run(operation, slot, this.#confirmMs, done)
+      this.#executeConfirmed(operation, slot, done)
       return
     }
     const outcome = this.#operations.run(operation, slot)
+    if (outcome.error === 'RESPONSE_TOO_LARGE') {
+      this.#router.runWithRoom(this.#requestFor(operation, slot, done), outcome.length)
+      return
+    }
     this.#counters.countHit(operation.code, outcome)
     reportOutcome(outcome, done)
+  }
+
+  #executeConfirmed(operation: Operation, slot: number, done: Done<Outcome>): void {
+    operation.batch = EXECUTED
+    this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
+      // This error comes at once, so the operation is still that of the caller.
+      if (error instanceof NoRoomError) this.#router.runWithRoom(this.#requestFor(operation, slot, done), error.bytes)
+      else if (error === null) done(null, outcome)
+      else done(error, null)
+    })
   }
 
   /** RENAME and COPY between two slots. */
@@ -157,7 +172,18 @@ export class ClusterCache {
     return this.#runs.execute(batch, responses, each)
   }
 
-  transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
+  transact(operations: readonly Operation[], each: OnOutcome, done: Finished): void {
+    const room = operations.find(returnsValue)?.room ?? null
+    if (room === null || room.take(UNKNOWN_BYTES)) {
+      this.#transact(operations, room, each, done)
+      return
+    }
+    const list = operations.map((operation) => operation.copy())
+    const request = { room, requester: list[0]?.requester ?? null, fail: done }
+    whenRoom(this.context.clock, request, UNKNOWN_BYTES, () => this.#transact(list, room, each, done))
+  }
+
+  #transact(operations: readonly Operation[], room: ResponseRoom | null, each: OnOutcome, done: Finished): void {
     const slots = new Set<number>()
     for (const operation of operations) {
       const refusal = this.check.refusalOf(operation)
@@ -192,25 +218,26 @@ export class ClusterCache {
     }
     const list = operations.map((operation) => operation.copy())
     if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
-    else if (!mayRunHere) this.#transactAcross(list, counted, done)
+    else if (!mayRunHere) this.#transactAcross(list, room, counted, done)
     else {
       // Locks would copy the old values, and limit their size.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
       this.#largeWrites.wait(slot, largestBytes, () => {
-        if (!areAllHere() || list[0]?.requester?.gone === true) this.#transactAcross(list, counted, done)
+        if (!areAllHere() || list[0]?.requester?.gone === true) this.#transactAcross(list, room, counted, done)
         else this.#executor.runAll(list, slot, this.#confirmMs, counted, done)
       })
     }
   }
 
   /** Executes operations on several slots, with locks. They own their bytes. */
-  #transactAcross(list: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
+  #transactAcross(list: readonly Operation[], room: ResponseRoom | null, each: OnOutcome, done: Finished): void {
     let outcomes: [number, Outcome][] = []
     let refusal: ReturnType<OperationRunner['refusalOf']> = null
     this.#crossSlot.run({
       keys: list.flatMap(keysOf),
       ack: strongestAck(list),
       requester: list[0]?.requester ?? null,
+      room,
       timing: list[0]?.timing ?? null,
       run: (entries) => {
         outcomes = []
@@ -225,8 +252,14 @@ export class ClusterCache {
   }
 
   atomically(request: AtomicRequest): void {
+    const { room = null, requester, done } = request
+    if (room === null || room.take(UNKNOWN_BYTES)) this.#atomically(request)
+    else whenRoom(this.context.clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.#atomically(request))
+  }
+
+  #atomically(request: AtomicRequest): void {
     this.#counters.transactionsTotal++
-    const { keys, ack, requester, timing = null, done } = request
+    const { keys, ack, requester, room = null, timing = null, done } = request
     if (this.#ownership.wasPaused) {
       done(unknownAge())
       return
@@ -247,6 +280,7 @@ export class ClusterCache {
         keys,
         ack,
         requester,
+        room,
         timing,
         run: (entries) => this.#runUnit(entries, request),
         done,
@@ -286,14 +320,18 @@ export class ClusterCache {
     const route = this.#ownership.route(slot)
     if (route !== 'here' && acceptsReplica(operation) && this.#askCopy(operation, slot, route, done)) return
     if (route !== null && route !== 'here' && this.#batches.send(operation, slot, route, done)) return
+    this.#router.run(this.#requestFor(operation, slot, done))
+  }
+
+  /** A request with a copy of the operation, which later ones of the caller must wait for. */
+  #requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     operation.batch = 0
     const value = buffers.take(operation.valueEnd - operation.valueStart)
-    const request = this.#router.requestFor(operation.copy(value), slot, (error, outcome) => {
+    return this.#router.requestFor(operation.copy(value), slot, (error, outcome) => {
       if (error === null) done(null, outcome)
       else done(error, null)
       buffers.release(value)
     })
-    this.#router.run(request)
   }
 
   /** Sends a read to a copy in this zone. Returns false, without any effect, if there is none. */

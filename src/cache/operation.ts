@@ -18,6 +18,7 @@ import { slotIn, slotOf } from '../model/slot.ts'
 import { storedKey } from '../model/stored-key.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES } from './response-room.ts'
 
 export const Op = codes('Op', {
   /** Returns the entry and counts as an access for eviction. */
@@ -212,6 +213,9 @@ export interface Requester {
   readonly syncsLater?: boolean
 }
 
+/** For `Operation.maxResultBytes`: above all results, and a small integer for V8. */
+const NO_LIMIT = 2 ** 30 - 1
+
 /** The inherited version is the one that a condition refers to. */
 export class Operation extends Item {
   code: Op = Op.Get
@@ -245,6 +249,10 @@ export class Operation extends Item {
    */
   firstSentMs = 0
   requester: Requester | null = null
+  /** Where a result above `maxResultBytes` can get room. */
+  room: ResponseRoom | null = null
+  /** A larger result without room fails the operation with `RESPONSE_TOO_LARGE`. */
+  maxResultBytes = NO_LIMIT
   /** The stopwatch of the client's request. */
   timing: Timing | null = null
   /**
@@ -260,6 +268,22 @@ export class Operation extends Item {
   /** The response to the message with this operation was lost. Sets `firstSentMs`. */
   lostSince(sentMs: number): void {
     if (this.code === Op.Set || this.code === Op.Delete) this.firstSentMs ||= sentMs
+  }
+
+  /** A result that is not small needs room from now on. */
+  setRoom(room: ResponseRoom | null): void {
+    this.room = room
+    if (room !== null) this.maxResultBytes = SMALL_RESULT_BYTES
+  }
+
+  /** Whether the result has a limit of its own, which is above that of a small one. */
+  get hasRoom(): boolean {
+    return this.maxResultBytes > SMALL_RESULT_BYTES && this.maxResultBytes < NO_LIMIT
+  }
+
+  /** Room was made for a result of this size, which may have grown by the next attempt. */
+  madeRoom(bytes: number): void {
+    this.maxResultBytes = Math.min(NO_LIMIT - 1, Math.max(SMALL_RESULT_BYTES, 2 * bytes))
   }
 
   /** Sets everything except the code to its default. */
@@ -280,6 +304,8 @@ export class Operation extends Item {
     this.batch = 0
     this.firstSentMs = 0
     this.requester = null
+    this.room = null
+    this.maxResultBytes = NO_LIMIT
     this.timing = null
     this.origin = ''
     this.isStored = false
@@ -333,6 +359,8 @@ export class Operation extends Item {
     copy.maxStaleMs = this.maxStaleMs
     copy.firstSentMs = this.firstSentMs
     copy.requester = this.requester
+    copy.room = this.room
+    copy.maxResultBytes = this.maxResultBytes
     copy.timing = this.timing
     copy.origin = this.origin
     copy.isStored = this.isStored
@@ -366,7 +394,10 @@ export interface Outcome {
   readonly written: boolean
   /** The requested entry, or `null`. Valid until the callback returns. */
   readonly entry: Entry | null
-  /** Size of the value after the operation in bytes. 0 without one. */
+  /**
+   * Size of the value after the operation in bytes. 0 without one. After `RESPONSE_TOO_LARGE`, the
+   * size of the result.
+   */
   readonly length: number
   /** For the commands of collections: the number that the command returns. */
   readonly count: number
@@ -481,28 +512,28 @@ export interface OperationRow {
   readonly needsString: boolean
   /** May store a new value, which needs memory. */
   readonly stores: boolean
-  /** The outcome may have an entry also without `Flag.WantOld`. */
-  readonly returnsEntry: boolean
+  /** The outcome may have a value or items also without `Flag.WantOld`. */
+  readonly returnsValue: boolean
 }
 
 const ROWS = tableOf(Op, {
-  Get: row('get', { writes: false, repeatable: true, returnsEntry: true }),
+  Get: row('get', { writes: false, repeatable: true, returnsValue: true }),
   Set: row('set', { repeatable: true, stores: true }),
   Delete: row('delete', { repeatable: true }),
   Expire: row('expire', {}),
-  Increment: row('increment', { needsString: true, stores: true, returnsEntry: true }),
-  IncrementFloat: row('increment-float', { needsString: true, stores: true, returnsEntry: true }),
+  Increment: row('increment', { needsString: true, stores: true }),
+  IncrementFloat: row('increment-float', { needsString: true, stores: true }),
   Append: row('append', { needsString: true, stores: true }),
   SetRange: row('set-range', { needsString: true, stores: true }),
   Rename: row('rename', { twoKeys: true }),
   Copy: row('copy', { twoKeys: true, stores: true }),
   Require: row('require', { writes: false, repeatable: true }),
   Describe: row('describe', { writes: false, repeatable: true }),
-  BitField: row('bit-field', { needsString: true, stores: true, returnsEntry: true }),
-  ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsEntry: true }),
-  WriteCollection: row('write-collection', { stores: true, returnsEntry: true }),
+  BitField: row('bit-field', { needsString: true, stores: true, returnsValue: true }),
+  ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsValue: true }),
+  WriteCollection: row('write-collection', { stores: true, returnsValue: true }),
   // If the first attempt was granted, nobody has its token, and the lease expires.
-  Lease: row('lease', { repeatable: true }),
+  Lease: row('lease', { repeatable: true, returnsValue: true }),
 })
 
 /** `undefined` for an unknown code. */
@@ -522,6 +553,11 @@ export function isIdempotent(operation: Operation): boolean {
   return known.repeatable && operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0
 }
 
+/** Whether the size of the operation's result depends on what is stored. */
+export function returnsValue({ code, flags }: Operation): boolean {
+  return (flags & Flag.WantOld) !== 0 || (ROWS[code]?.returnsValue === true && (flags & Flag.NoValue) === 0)
+}
+
 function row(name: string, properties: Partial<OperationRow>): OperationRow {
   const defaults = {
     writes: true,
@@ -529,7 +565,7 @@ function row(name: string, properties: Partial<OperationRow>): OperationRow {
     twoKeys: false,
     needsString: false,
     stores: false,
-    returnsEntry: false,
+    returnsValue: false,
   }
   return { name, ...defaults, ...properties }
 }

@@ -26,6 +26,11 @@ export const CONFIRM_SHARE = 0.8
  * both members. Lower: fewer large writes per second over long distances.
  */
 export const SEND_WINDOW_BYTES = 2 * 1024 * 1024
+/**
+ * Large results of transactions and scripts that are on their way to one member. The last one may
+ * exceed it. Higher: more memory at both members. Lower: more requests are sent twice.
+ */
+export const RESPONSE_WINDOW_BYTES = 4 * 1024 * 1024
 
 // Batches of forwarded operations.
 
@@ -40,8 +45,8 @@ export const MAX_COLLECT_MS = 0.5
 /** How long it waits for the previous response. Lower: more batches to a slow member. */
 export const MAX_HELD_MS = 20
 /**
- * No further operation of a batch is started above this response size. The last value may exceed
- * it. Lower: more operations are sent again alone.
+ * Above this size of its response, the operations of a batch that return a value are refused.
+ * Lower: more operations are sent again alone.
  */
 export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 

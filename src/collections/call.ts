@@ -55,6 +55,8 @@ export class Call {
   effect: Buffer | null = null
   /** The primary has executed the command, so no client gets the results. */
   protected isRepeated = false
+  /** Whether a reply of this size has room. */
+  mayReturn: (bytes: number) => boolean = () => true
   /** For new items. */
   readonly item: ByteWriter = new ByteWriter()
 
@@ -72,7 +74,8 @@ export class Call {
    * removes its items: millions of short ones are several times as long there.
    */
   isTooLongToPop(frameBytes: number): boolean {
-    return this.results.length + frameBytes > MAX_POPPED_BYTES && !this.isRepeated
+    const bytes = this.results.length + frameBytes
+    return !this.isRepeated && (bytes > MAX_POPPED_BYTES || !this.mayReturn(bytes))
   }
 }
 

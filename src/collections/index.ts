@@ -1,5 +1,5 @@
 /** Lists, sets, hashes, sorted sets and streams, each in the value of one entry. */
-export { MAX_RESULT_BYTES } from './call.ts'
+export { MAX_RESULT_BYTES, STRING_FRAME_BYTES } from './call.ts'
 export { Collection, MAX_COLLECTION_BYTES } from './collection.ts'
 export * from './combinations.ts'
 export * from './hashes.ts'

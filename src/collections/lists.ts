@@ -97,7 +97,7 @@ function popRight(call: Call): ErrorCode | null {
   if (count === 1) {
     items.last()
     returnItem(call)
-    return removeItems(call, 1)
+    return call.isTooLongToPop(STRING_FRAME_BYTES) ? 'MESSAGE_TOO_LARGE' : removeItems(call, 1)
   }
   items.seek(length - count)
   const positions: number[] = []

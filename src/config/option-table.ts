@@ -438,9 +438,9 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB }) =>
       Math.max(2 * maxBodyBytes, Math.min(MOST_DEFAULT_INPUT_BYTES, Math.floor(maxMemoryBytes * DEFAULT_INPUT_SHARE))),
     fallbackText: 'a sixteenth of `maxMemoryBytes` up to 128MiB, at least twice `maxBodyBytes`',
-    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Above it, the connection that uses the most is closed. Also the memory limit of a script, within 32MiB and 64MiB.',
-    higher: 'more large requests can arrive at the same time',
-    lower: 'large requests that arrive at the same time are rejected earlier',
+    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Requests with large responses wait until it has room. If the rest exceeds it, the connection that uses the most is closed. Also the memory limit of a script, within 32MiB and 64MiB.',
+    higher: 'more large requests and responses can be in progress at the same time',
+    lower: 'large responses wait longer, and large requests that arrive at the same time are rejected earlier',
   },
   maxClients: {
     type: { kind: 'integer', unit: 'count', min: 1, max: 1_000_000 },
@@ -456,9 +456,9 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   outputBufferLimitBytes: {
     type: { kind: 'size', min: 256 * KIB, max: GIB },
     fallback: 32 * MIB,
-    doc: 'Memory for waiting requests and unread responses of one connection. Above it, the connection is closed. Responses can also use a reserve of at least 64MiB. Must be at least 2 x `maxValueBytes` + 256 KiB.',
+    doc: 'Memory for waiting requests, subscriptions and unread messages of one connection. Above it, the connection is closed. Also the limit for the values of one request for several keys. Must be at least 2 x `maxValueBytes` + 256 KiB.',
     higher:
-      'slow clients and subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
+      'long pipelines and slow subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
     lower: 'slow clients are disconnected earlier',
   },
   maxValueBytes: {

@@ -67,11 +67,6 @@ function* decode(encoded: Buffer): Generator<FieldAccess> {
   }
 }
 
-/** Limit for the size of the results in bytes. */
-export function maxFieldResultBytes(encodedBytes: number): number {
-  return Math.floor(encodedBytes / ENCODED_BYTES) * '-9223372036854775808,'.length
-}
-
 /** The length that the value must have for the writes. 0 if there are none. */
 export function writtenFieldsEnd(encoded: Buffer): number {
   let end = 0

@@ -187,6 +187,13 @@ export const ERRORS = {
     'no',
     'The transaction or the response is too large for one message.',
   ),
+  RESPONSE_TOO_LARGE: row(
+    413,
+    'ERR',
+    GRPC_RESOURCE_EXHAUSTED,
+    'no',
+    'The response would be over its limit, so the request was not executed.',
+  ),
   PARTITIONED: row(
     503,
     'CLUSTERDOWN',

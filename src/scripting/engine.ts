@@ -19,6 +19,7 @@ import {
   MAX_MEMORY_BYTES,
   MAX_RUN_MS,
   MAX_STARTED_SCRIPTS,
+  MEMORY_PER_REPLY_BYTE,
   MIN_MEMORY_BYTES,
 } from './options.ts'
 import type { Script } from './script.ts'
@@ -91,6 +92,11 @@ export class ScriptEngine {
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   }
 
+  /** The longest reply of a command that a script can take and return. */
+  get maxReplyBytes(): number {
+    return Math.floor(this.#maxBytes / MEMORY_PER_REPLY_BYTE)
+  }
+
   /** A value for `ScriptInput.seed`. */
   newSeed(): number {
     return randomBelow(this.#options.random, 2 ** 32)
@@ -144,7 +150,7 @@ export class ScriptEngine {
     if (this.#mayBegin(user)) this.#started.push(user)
     else await new Promise<void>((begin) => this.#queue.push({ user, begin }))
     try {
-      return await this.#startNow(input, run)
+      return await this.#startNow(input, run, client)
     } finally {
       this.#started.splice(this.#started.indexOf(user), 1)
       this.#beginWaiting()
@@ -166,17 +172,20 @@ export class ScriptEngine {
     }
   }
 
-  async #startNow(input: ScriptInput, run: SlicedRun): Promise<Buffer> {
+  async #startNow(input: ScriptInput, run: SlicedRun, client: ScriptClient): Promise<Buffer> {
     let grownBytes = 0
+    let sharedBytes = 0
     const host: ScriptHost = {
       call: (memory, start, end, protocol) => run.call(Buffer.from(memory.subarray(start, end)), protocol),
       isDue: () => run.isDue(),
       pause: () => run.pause(),
       grown: (bytes) => {
         grownBytes += bytes
-        this.#sharedBytes += bytes
+        const before = sharedBytes
+        sharedBytes = Math.max(0, grownBytes - (client.ownBytes?.() ?? 0))
+        this.#sharedBytes += sharedBytes - before
         this.#allocatedBytes += bytes
-        if (this.#sharedBytes > this.#maxBytes) throw new ScriptStopped(NO_SHARED_MEMORY)
+        if (sharedBytes > before && this.#sharedBytes > this.#maxBytes) throw new ScriptStopped(NO_SHARED_MEMORY)
       },
       log: (level, message) => this.#options.log(level, message, input.user),
     }
@@ -190,7 +199,7 @@ export class ScriptEngine {
       return errorReply(whyEnded(error, input.script))
     } finally {
       run.end()
-      this.#sharedBytes -= grownBytes
+      this.#sharedBytes -= sharedBytes
     }
   }
 

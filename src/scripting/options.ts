@@ -20,6 +20,8 @@ export const MAX_TOTAL_MS = 600_000
  */
 export const MIN_MEMORY_BYTES = 32 * 1024 * 1024
 export const MAX_MEMORY_BYTES = 64 * 1024 * 1024
+/** Lua holds a reply as it came, as values, and in its own reply, whose buffer doubles. */
+export const MEMORY_PER_REPLY_BYTE = 4
 /** An instance begins with this memory. The same as `INITIAL_MEMORY` in `lua/build.sh`. */
 export const INITIAL_BYTES = 2 * 1024 * 1024
 /**

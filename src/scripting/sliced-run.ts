@@ -13,6 +13,8 @@ import { MAX_RUN_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './options.t
 
 /** The client of a script that is not atomic. */
 export interface ScriptClient {
+  /** Memory that the client accounts for, so it is not taken from that of all scripts. */
+  ownBytes?(): number
   /** Executes a command, see `ScriptHost.call`. The request has bytes of its own. */
   call(request: Buffer, protocol: Protocol): Buffer | Promise<Buffer>
   /** The number of keys in the database of the script. */

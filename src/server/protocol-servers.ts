@@ -13,7 +13,7 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import type { Metrics } from '../observability/index.ts'
 import type { RequestLog } from '../observability/request-log.ts'
 import type { AskTop } from '../observability/top/top-report.ts'
-import { ClientMemory, reserveBytesFor } from '../protocols/connections/client-memory.ts'
+import { ClientMemory } from '../protocols/connections/client-memory.ts'
 import { GrpcServer } from '../protocols/grpc/index.ts'
 import { HttpServer, type HttpServerOptions } from '../protocols/http/index.ts'
 import { type InfoSection, type RedisSettings, RespServer, type Snapshots } from '../protocols/resp/index.ts'
@@ -91,11 +91,7 @@ export class ProtocolServers {
       () => requests.refusals.totals,
     )
     const clientMemory = new ClientMemory(
-      {
-        connectionBytes: outputBufferLimitBytes,
-        totalBytes: maxInputBytes,
-        reserveBytes: reserveBytesFor(options.maxValueBytes),
-      },
+      { connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes },
       clock,
       logger,
     )

@@ -1,7 +1,4 @@
-/**
- * Client memory for tests of protocol servers. Default: 64 MiB for each connection and in total,
- * and no reserve.
- */
+/** Client memory for tests of servers. Default: 64 MiB for each connection and in total. */
 
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
@@ -10,6 +7,6 @@ import { ClientMemory, type ClientMemoryLimits } from '../../src/protocols/conne
 const MIB = 1024 * 1024
 
 export function clientMemory(limits: Partial<ClientMemoryLimits> = {}, clock: Clock = new SystemClock()): ClientMemory {
-  const { connectionBytes = 64 * MIB, totalBytes = 64 * MIB, reserveBytes = 0 } = limits
-  return new ClientMemory({ connectionBytes, totalBytes, reserveBytes }, clock, SILENT)
+  const { connectionBytes = 64 * MIB, totalBytes = 64 * MIB } = limits
+  return new ClientMemory({ connectionBytes, totalBytes }, clock, SILENT)
 }

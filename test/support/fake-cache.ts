@@ -133,12 +133,18 @@ export class FakeCache implements Cache {
   execute(operation: Operation, done: Done<Outcome>): void {
     const copy = operation.copy()
     this.#answer(() => {
-      this.before(copy)
-      this.executed++
-      if (operationRow(copy.code)?.writes === true) this.acks.push(copy.ack)
-      if (this.failure !== null) done(this.failure, null)
-      else this.#execute(copy, done)
+      const bytes = copy.code === Op.Get ? (this.held.get(copy.keyBytes().toString('latin1'))?.value.length ?? 0) : 0
+      if (copy.room === null || bytes <= copy.maxResultBytes) this.#run(copy, done)
+      else copy.room.wait(bytes, (error) => (error === null ? this.#run(copy, done) : done(error, null)))
     })
+  }
+
+  #run(operation: Operation, done: Done<Outcome>): void {
+    this.before(operation)
+    this.executed++
+    if (operationRow(operation.code)?.writes === true) this.acks.push(operation.ack)
+    if (this.failure !== null) done(this.failure, null)
+    else this.#execute(operation, done)
   }
 
   keepsOrder(): boolean {

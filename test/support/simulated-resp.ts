@@ -60,9 +60,14 @@ export class SimulatedResp {
     const client = await RawClient.connect({ host: '127.0.0.1', port: (await ports)[port === 'cluster' ? 1 : 0] })
     clients.push(client)
     return async (command, ...words) => {
-      const reply = await this.#during(client.ask(...command.split(' '), ...words))
+      const reply = await this.during(client.ask(...command.split(' '), ...words))
       return reply.toString('latin1').replaceAll('\r\n', ' ').trim()
     }
+  }
+
+  /** The port for standalone clients. */
+  async portOf(name: string): Promise<number> {
+    return (await (this.#members.get(this.run.instance(name)) as Member).ports)[0]
   }
 
   /** Closes the RESP server of a member, as its stop does. */
@@ -89,10 +94,11 @@ export class SimulatedResp {
 
   async close(): Promise<void> {
     this.run.close()
-    await this.#during(Promise.all(this.#closed))
+    await this.during(Promise.all(this.#closed))
   }
 
-  async #during<T>(result: Promise<T>): Promise<T> {
+  /** Advances time until the result is there. */
+  async during<T>(result: Promise<T>): Promise<T> {
     let isPending = true
     const settle = (): boolean => (isPending = false)
     result.then(settle, settle)

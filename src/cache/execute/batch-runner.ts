@@ -4,9 +4,9 @@
  *
  * This is a faster form of `ClusterCache.execute`: it checks the state of this member once, and
  * looks up all keys together. Plain reads and writes of strings create no operation. A batch stops
- * at the first request that cannot be answered immediately and without an error. The caller
- * executes that one in the normal way. Reads are also answered by replicas on this member, if
- * `OperationBatch.maxStaleMs` allows it.
+ * at the first request that cannot be answered immediately, with a small result and without an
+ * error. The caller executes that one in the normal way. Reads are also answered by replicas on
+ * this member, if `OperationBatch.maxStaleMs` allows it.
  */
 import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
@@ -17,6 +17,7 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
+import { SMALL_RESULT_BYTES } from '../response-room.ts'
 import { DiskWait } from './disk-wait.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
@@ -104,9 +105,9 @@ export class BatchRunner {
         if (bytes < 0) break
         operations++
       } else if (this.#context.store.getAt(batch, i, nowMs, found)) {
-        if (isCollection(found.kind) && !batch.anyType) break
-        hits++
         bytes = found.valueEnd - found.valueStart
+        if (bytes > SMALL_RESULT_BYTES || (isCollection(found.kind) && !batch.anyType)) break
+        hits++
         responses.bulk(found.value, found.valueStart, found.valueEnd, found)
       } else {
         responses.nil()
@@ -175,6 +176,7 @@ export class BatchRunner {
     const slot = batch.slot[i] as number
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(slot, operation.bytes)) return -1
     if (this.#disk.delays(operation)) return -1
+    operation.maxResultBytes = SMALL_RESULT_BYTES
     const operations = this.#operations
     const { found, handle } = operations.state
     const outcome =

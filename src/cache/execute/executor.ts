@@ -10,6 +10,7 @@ import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/error
 import type { Timing } from '../../model/timing.ts'
 import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import { NoRoomError } from '../response-room.ts'
 import type { DiskWait } from './disk-wait.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
@@ -69,11 +70,6 @@ export class Executor {
     }
     const saved = copyOutcome(outcome)
     this.#ownership.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
-  }
-
-  /** The maximum size of the results, computed before any operation runs. */
-  responseBytes(list: readonly Operation[]): number {
-    return this.#operations.responseBytes(list)
   }
 
   /**
@@ -171,6 +167,7 @@ export function strongestAck(list: readonly Operation[]): AckMode {
 /** Passes the error of an outcome as the error. */
 export function reportOutcome(outcome: Outcome, done: Done<Outcome>): void {
   if (outcome.error === null) done(null, outcome)
+  else if (outcome.error === 'RESPONSE_TOO_LARGE') done(new NoRoomError(outcome.length), null)
   else done(unchangedError(outcome.error), null)
 }
 

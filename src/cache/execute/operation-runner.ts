@@ -5,7 +5,7 @@
  * nothing. The version of a write is above the versions of the replaced entry, of all earlier
  * writes of this member, and of the last flush.
  *
- * `key-state.ts` checks conditions.
+ * `key-state.ts` checks conditions. An operation asks for room for its result before it writes.
  *
  * A SET or DELETE whose response was lost is sent again. If its key was written since the first
  * attempt, a second execution could undo a later write, so its outcome stays unknown.
@@ -14,7 +14,13 @@
  * token. So a write or a deletion during the computation wins, also if it arrives after the value.
  */
 
-import { CommandRunner, MAX_COLLECTION_BYTES, writesCollection } from '../../collections/index.ts'
+import {
+  CommandRunner,
+  MAX_COLLECTION_BYTES,
+  STRING_FRAME_BYTES,
+  StringReader,
+  writesCollection,
+} from '../../collections/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
@@ -41,9 +47,9 @@ import {
   Result,
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 import { LeaseEntries } from './lease-entries.ts'
-import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<
@@ -72,6 +78,10 @@ export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom'
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
+/** A result of this size, such as a number, is always returned. */
+const SHORT_RESULT_BYTES = 128
+/** An outcome in a message with a short result, without its key. */
+const OUTCOME_BYTES = 192 + SHORT_RESULT_BYTES
 const POP_EVENTS: readonly number[] = [
   EventCode.ListPopLeft,
   EventCode.ListPopRight,
@@ -100,6 +110,11 @@ export class OperationRunner {
   /** The strings that a command returns, as the value of an entry. */
   readonly #returned = new Entry()
   readonly #delta = new Delta()
+  readonly #strings = new StringReader()
+  /** The operation of the command that is being executed. */
+  #running: Operation | null = null
+  /** The size that `#mayReturn` was last asked for. */
+  #resultBytes = 0
 
   /** `removalOf` knows of entries that have left the store without a tombstone. */
   constructor(
@@ -121,6 +136,7 @@ export class OperationRunner {
     this.#commands.collection.mayGrow = (moreBytes, bytes) =>
       store.mayGrow(moreBytes, bytes, hybrid.physicalMs()) &&
       (store.unit.admission === 'admitted' || ownership.copiesHaveRoom(this.state.slot, moreBytes))
+    this.#commands.mayReturn = (bytes) => this.#mayReturn(this.#running as Operation, bytes)
     this.#leases = new LeaseEntries(store, ownership, hybrid, name)
   }
 
@@ -141,7 +157,11 @@ export class OperationRunner {
    * have been checked.
    */
   run(operation: Operation, slot: number): Outcome {
-    if (operation.code === Op.Get) return this.#read(operation, slot)
+    if (operation.code === Op.Get) {
+      const outcome = this.#read(operation, slot)
+      const { entry } = outcome
+      return entry === null || this.#mayReturn(operation, entry.valueEnd - entry.valueStart) ? outcome : this.#result
+    }
     const { key, keyStart, keyEnd } = operation
     return this.runFound(
       operation,
@@ -160,6 +180,7 @@ export class OperationRunner {
     if (operation.code === Op.Lease) return this.#lease(operation, state)
     if (operation.firstSentMs !== 0 && this.#mayUndo(operation, state)) return this.#fail('OUTCOME_UNKNOWN')
     if (state.live && isCollection(state.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
+    if ((operation.flags & Flag.WantOld) !== 0 && !this.#mayReturn(operation, this.#result.length)) return this.#result
     const outcome = this.#dispatch(operation, state)
     if (!outcome.written && outcome.error === null && this.#isIdleWrite(operation, state))
       this.#ownership.logWrite(operation.key, operation.keyStart, operation.keyEnd, slot)
@@ -252,7 +273,8 @@ export class OperationRunner {
 
   /**
    * Executes operations in order as one unit, after `refusalOf`. An operation whose requirement is
-   * not met skips those that depend on it.
+   * not met skips those that depend on it. One whose result would exceed the limit for all results
+   * fails, and changes nothing.
    */
   runAll(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     return this.asUnit(false, () => this.#runList(list, each))
@@ -261,11 +283,21 @@ export class OperationRunner {
   #runList(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     let asked = false
     let wrote = false
+    let leftBytes = list.reduce((left, one) => left - OUTCOME_BYTES - one.keyEnd + one.keyStart, MAX_UNIT_RESULT_BYTES)
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
       // `refusalOf` has checked it, and earlier operations of the list may change the key.
       operation.firstSentMs = 0
+      const { room, maxResultBytes, hasRoom } = operation
+      operation.room = null
+      operation.maxResultBytes = hasRoom ? Math.min(maxResultBytes, leftBytes) : leftBytes
+      this.#resultBytes = 0
       const outcome = this.runInUnit(operation)
+      // Over several slots, the list may run again.
+      operation.room = room
+      operation.maxResultBytes = maxResultBytes
+      const { entry } = outcome
+      if (entry !== null) leftBytes -= Math.max(this.#resultBytes, entry.valueEnd - entry.valueStart)
       const skipped = operation.code === Op.Require && !outcome.requirementMet ? operation.skipCount : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
         asked = true
@@ -295,15 +327,12 @@ export class OperationRunner {
     return found.ms > firstSentMs && !isOwn
   }
 
-  /** The maximum size of the results, computed before any operation runs. */
-  responseBytes(list: readonly Operation[]): number {
-    const found = this.#other
-    const nowMs = this.#hybrid.physicalMs()
-    const lengthOf: ValueLength = (key, start, end) => {
-      const known = this.#store.peek(key, start, end, found)
-      return known && found.isLive(nowMs) ? found.valueEnd - found.valueStart : 0
-    }
-    return maxResponseBytes(list, lengthOf, this.#maxValueBytes)
+  /** Whether the result has room. If not, `#result` is the refusal. */
+  #mayReturn({ maxResultBytes, room }: Operation, bytes: number): boolean {
+    this.#resultBytes = bytes
+    if (bytes <= SHORT_RESULT_BYTES || bytes <= maxResultBytes || room?.take(bytes) === true) return true
+    this.#fail('RESPONSE_TOO_LARGE').length = bytes
+    return false
   }
 
   #lookUp({ key, keyStart, keyEnd }: Operation, slot: number): KeyState {
@@ -402,6 +431,7 @@ export class OperationRunner {
     const add = operation.code === Op.Increment ? addInteger : addFloat
     const sum = add(state.live ? state.found : null, operation)
     if (typeof sum === 'string') return this.#fail(sum)
+    if (!this.#mayReturn(operation, sum.valueEnd - sum.valueStart)) return this.#result
     this.#written.setValue(sum.value, sum.valueStart, sum.valueEnd)
     const keptMs = state.expiresAtMs
     const keeps =
@@ -442,6 +472,7 @@ export class OperationRunner {
     stored.copy(value)
     const { results, changed } = accessFields(accesses, value)
     const returned = new Entry().setKey(operation.keyBytes()).setValue(Buffer.from(results))
+    if (!this.#mayReturn(operation, returned.valueEnd - returned.valueStart)) return this.#result
     if (!changed && value.length === stored.length) return this.#unwritten(returned)
     this.#written.setValue(value)
     return this.#write(operation, state, ValueKind.String, state.expiresAtMs, returned)
@@ -454,9 +485,13 @@ export class OperationRunner {
     const commands = this.#commands
     const found = state.found
     commands.nowMs = state.nowMs
+    this.#running = operation
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
-    if (error !== null) return this.#fail(error)
+    this.#running = null
+    // A pop has asked for room itself.
+    if (error !== null) return this.#result.error === null ? this.#fail(error) : this.#result
     const { collection, count, effect, results } = commands
+    if (isRead && !this.#mayReturn(operation, this.#replyBytes())) return this.#result
     const returned = this.#returned
       .setKey(operation.key, operation.keyStart, operation.keyEnd)
       .setValue(results.buffer, 0, results.length)
@@ -478,6 +513,13 @@ export class OperationRunner {
     }
     this.#result.count = count
     return this.#result
+  }
+
+  /** About the size of a command's results in a reply, where short items are much longer. */
+  #replyBytes(): number {
+    const { buffer, length } = this.#commands.results
+    if (length * STRING_FRAME_BYTES <= SMALL_RESULT_BYTES) return length
+    return length + this.#strings.over(buffer, 0, length).count() * STRING_FRAME_BYTES
   }
 
   /** A method of its own, because a closure in `runFound` would cost every call an allocation. */
@@ -546,6 +588,7 @@ export class OperationRunner {
       return result
     }
     if (state.live && isCollection(found.kind)) return this.#fail('WRONG_TYPE')
+    if (!this.#mayReturn(operation, result.length)) return this.#result
     // Counts as an access for eviction.
     this.#store.get(key, 0, key.length, state.nowMs, found, state.slot, state.handle)
     const current = state.stored
@@ -673,7 +716,7 @@ export class OperationRunner {
     return this.#result
   }
 
-  #fail(error: ErrorCode): Outcome {
+  #fail(error: ErrorCode): Result {
     const result = this.#result
     result.error = error
     result.entry = null

@@ -37,6 +37,7 @@ import {
 import { LOCK, type LockedWrite, type Reply, TRY, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
+import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
@@ -49,6 +50,8 @@ export interface CrossSlotRequest {
   readonly keys: readonly Buffer[]
   readonly ack: AckMode
   readonly requester: Requester | null
+  /** For the results. */
+  readonly room: ResponseRoom | null
   readonly timing: Timing | null
   /** Executes operations on these keys. May be called several times: the last call counts. */
   readonly run: (operations: OperationRunner) => void
@@ -122,6 +125,13 @@ export class CrossSlotTransactions {
     // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
     if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2) {
       this.#abort(attempt, keys.length, null)
+      return
+    }
+    // Others may have used up the room during the wait for the locks.
+    const { room, requester, done } = request
+    if (room?.take(UNKNOWN_BYTES) === false) {
+      this.#unlockAll(attempt, keys.length)
+      whenRoom(clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.run(request))
       return
     }
     request.timing?.enter('execute')
@@ -214,10 +224,14 @@ export class CrossSlotTransactions {
    * again.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
-    const request = { id: attempt.id, ack: AckMode.Local, ackMs: 0, writes: [], idleKeys: [] }
-    for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
+    this.#unlockAll(attempt, count)
     if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
     else attempt.request.done(error)
+  }
+
+  #unlockAll(attempt: Attempt, count: number): void {
+    const request = { id: attempt.id, ack: AckMode.Local, ackMs: 0, writes: [], idleKeys: [] }
+    for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
   }
 
   /** Sends each primary its written entries. The others only release their locks. */

@@ -10,6 +10,7 @@
  *       2 refused   as in the response of kind 20
  *       3 error     as in the response of kind 20
  *       4 retry     not executed: must be sent as a single request
+ *       5 no room   as in the response of kind 20
  *
  * Further bytes are ignored. A member that does not know this kind returns a failure and executes
  * nothing.

@@ -16,7 +16,7 @@
  * first is retried alone. The others follow in a new batch when it is answered.
  *
  * Reads for a replica have batches of their own, with a short timeout. What the replica does not
- * answer is retried at the primary in the same way.
+ * answer is retried at the primary in the same way. A read that needs room asks the replica again.
  */
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
@@ -30,6 +30,7 @@ import { reportOutcome } from '../execute/executor.ts'
 import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_COLLECT_MS, MAX_HELD_MS } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
+import { whenRoom } from '../response-room.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { readValue } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readError, readOutcome } from './operation-messages.ts'
@@ -39,6 +40,9 @@ import type { RequestRouter } from './request-router.ts'
 /** Number of batch objects to keep, and the most memory that one of them may have. */
 const MAX_IDLE = 16
 const MAX_IDLE_BYTES = 64 * 1024
+
+/** Sends an operation again, either as the request or in another batch. */
+type BeginRetry = (request: RemoteRequest, unexecuted: Unexecuted) => void
 
 export class BatchSender {
   readonly #context: Context
@@ -234,7 +238,10 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
-    if (batch.isForCopy && how !== ResponseStatus.Error) this.#replicaReads.avoid(batch.name)
+    // Reads behind one that needs room are returned too.
+    const isAvailable =
+      how === ResponseStatus.Error || how === ResponseStatus.NoRoom || batch.retries.has(batch.slot(i))
+    if (batch.isForCopy && !isAvailable) this.#replicaReads.avoid(batch.name)
     if (how === ResponseStatus.Error) {
       const error = readError(reader)
       batch.answered++
@@ -244,9 +251,26 @@ export class BatchSender {
       this.#retry(batch, batch.done(i), (request) => this.#router.refused(request, batch.deadlineMs, term))
     } else if (how === ResponseStatus.RetrySingle) {
       this.#retry(batch, batch.done(i), (request) => this.#router.run(request, batch.deadlineMs))
+    } else if (how === ResponseStatus.NoRoom) {
+      this.#retryWithRoom(batch, reader.u32())
     } else {
       throw new MalformedError(`there is no response ${how}`)
     }
+  }
+
+  #retryWithRoom(batch: Batch, bytes: number): void {
+    const { name, isForCopy } = batch
+    this.#retry(batch, batch.done(batch.answered), (request, { operation, done }) => {
+      if (!isForCopy) {
+        this.#router.runWithRoom(request, bytes)
+        return
+      }
+      request.neededRoom = true
+      whenRoom(this.#context.clock, request, bytes, () => {
+        operation.madeRoom(bytes)
+        this.send(operation, request.slot, name, done, operation.maxStaleMs)
+      })
+    })
   }
 
   #fail(batch: Batch, failure: string): void {
@@ -274,30 +298,36 @@ export class BatchSender {
    * Retries the next operation that was not executed: alone with `begin`, or after its predecessors
    * of the same caller and slot.
    */
-  #retry(batch: Batch, done: Done<Outcome>, begin: (request: RemoteRequest) => void): void {
+  #retry(batch: Batch, done: Done<Outcome>, begin: BeginRetry): void {
     const i = batch.answered++
     const slot = batch.slot(i)
     const operation = batch.operation(i)
-    const retry = batch.retries.get(slot) ?? { slot, deadlineMs: batch.deadlineMs, inFlight: 0, queue: [] }
-    if (batch.retries.has(slot) && batch.hasPredecessor(i)) {
+    const account = operation.room?.account
+    const retries = batch.retries.get(slot) ?? []
+    const earlier = retries.find((one) => one.account === account)
+    const retry = earlier ?? { slot, account, deadlineMs: batch.deadlineMs, inFlight: 0, queue: [] }
+    if (earlier !== undefined && batch.hasPredecessor(i)) {
       operation.timing?.enter('queue')
       retry.queue.push({ operation, done })
       return
     }
-    batch.retries.set(slot, retry)
+    if (earlier === undefined) retries.push(retry)
+    batch.retries.set(slot, retries)
     this.#retryAlone(retry, { operation, done }, begin)
   }
 
-  #retryAlone(retry: SlotRetry, { operation, done }: Unexecuted, begin: (request: RemoteRequest) => void): void {
+  #retryAlone(retry: SlotRetry, { operation, done }: Unexecuted, begin: BeginRetry): void {
     retry.inFlight++
-    const request = this.#router.requestFor(operation, retry.slot, (error, outcome) => {
+    const finish: Done<Outcome> = (error, outcome) => {
       retry.inFlight--
+      if (request.neededRoom) retry.deadlineMs = this.#context.clock.now() + this.#context.forwardTimeoutMs
       if (error === null) done(null, outcome)
       else done(error, null)
       // In a later turn, because the rest of the response may add to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
-    })
-    begin(request)
+    }
+    const request = this.#router.requestFor(operation, retry.slot, finish)
+    begin(request, { operation, done: finish })
   }
 
   /** Sends the queue as one batch. If no member can accept it, only the first is retried. */

@@ -4,10 +4,11 @@
  *
  * An operation is executed if this member is primary of its slot. Consecutive reads and writes
  * without options are looked up together, like those of a client. Operations that would have to
- * wait are returned for a single request, and so are the remaining ones when the response has
- * reached its maximum size. A write that waits for the disk is returned with the later operations
- * on its slot, so that it delays no other request of the batch. A read with a maximum staleness is
- * also executed if the copy here is not older.
+ * wait are returned for a single request. So are those whose result is not small, or does not fit
+ * into the response any more: their sender makes room first. Such an operation, and a write that
+ * waits for the disk, is returned with the later operations on its slot, so that it delays no other
+ * request of the batch. A read with a maximum staleness is also executed if the copy here is not
+ * older.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -21,6 +22,7 @@ import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
+import { NoRoomError } from '../response-room.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import type { BatchSender } from './batch-sender.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
@@ -42,11 +44,14 @@ export class BatchServer {
   /** Number of the next operations to execute one by one. */
   #single = 0
   readonly #disk: DiskWait
-  /** The slots of this batch with a write that was returned because of the disk. */
+  /** The slot of `#operation`. */
+  #slot = 0
+  /** The slots of this batch with an operation that was returned because of the disk or its size. */
   readonly #heldSlots = new Set<number>()
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
   readonly #done: Done<Outcome> = (error, outcome) => {
+    if (error instanceof NoRoomError) this.#heldSlots.add(this.#slot)
     if (error !== null) writeError(this.#response, error)
     else if (outcome !== null) writeResponse(this.#response, this.#operation, outcome)
   }
@@ -135,6 +140,8 @@ export class BatchServer {
       writeError(response, error)
       return
     }
+    this.#slot = slot
+    if (response.length > MAX_BATCH_RESPONSE_BYTES) operation.maxResultBytes = 0
     const admission = ownership.admission(slot)
     if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
     if (admission !== 'execute' && operation.maxStaleMs > 0) {
@@ -142,23 +149,22 @@ export class BatchServer {
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (
-      admission !== 'execute' ||
-      operation.ack !== AckMode.Local ||
-      (this.#heldSlots.size > 0 && this.#heldSlots.has(slot)) ||
-      response.length > MAX_BATCH_RESPONSE_BYTES
-    ) {
+    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || this.#isHeld(slot)) {
       response.u8(ResponseStatus.RetrySingle)
     } else {
       this.#executor.run(operation, slot, 0, this.#done)
     }
   }
 
+  #isHeld(slot: number): boolean {
+    return this.#heldSlots.size > 0 && this.#heldSlots.has(slot)
+  }
+
   #readCopy(slot: number): void {
     const operation = this.#operation
     const mayRead =
       isReplicaRead(operation.code) &&
-      this.#response.length <= MAX_BATCH_RESPONSE_BYTES &&
+      !this.#isHeld(slot) &&
       this.#replicaReads.hasCopyWithin(slot, operation.maxStaleMs)
     if (mayRead) this.#executor.run(operation, slot, 0, this.#done)
     else this.#response.u8(ResponseStatus.RetrySingle)

@@ -8,6 +8,7 @@ import type { Done } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { type Op, Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
 import { FULL_BATCH_BYTES } from '../options.ts'
+import type { ResponseRoom } from '../response-room.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
 
@@ -25,10 +26,14 @@ export interface Unexecuted {
   readonly done: Done<Outcome>
 }
 
-/** The operations on one slot that were not executed. */
+/**
+ * The operations of one connection on one slot that were not executed. Those of other connections
+ * must not delay them, because they may wait for room.
+ */
 export interface SlotRetry {
   readonly slot: number
-  readonly deadlineMs: number
+  readonly account: object | undefined
+  deadlineMs: number
   /** Number of operations that are being retried alone. */
   inFlight: number
   /** Operations to retry after those, in order. */
@@ -58,9 +63,10 @@ export class Batch {
   readonly #keyEnds: number[] = []
   readonly #hasPredecessor: boolean[] = []
   readonly #requesters: (Requester | null)[] = []
+  readonly #rooms: (ResponseRoom | null)[] = []
   readonly #timings: (Timing | null)[] = []
   /** By slot. */
-  readonly retries = new Map<number, SlotRetry>()
+  readonly retries = new Map<number, SlotRetry[]>()
 
   /** Starts a new batch. */
   open(name: string, isForCopy: boolean, number: number, deadlineMs: number, receivedMs: number): this {
@@ -80,6 +86,7 @@ export class Batch {
     for (let i = 0; i < this.count; i++) {
       this.#dones[i] = NOBODY
       this.#requesters[i] = null
+      this.#rooms[i] = null
       this.#timings[i] = null
     }
     this.count = 0
@@ -109,6 +116,7 @@ export class Batch {
     this.#hasPredecessor[i] = operation.batch === this.number
     operation.batch = this.number
     this.#requesters[i] = operation.requester
+    this.#rooms[i] = operation.room
     this.#timings[i] = operation.timing
   }
 
@@ -151,6 +159,7 @@ export class Batch {
       new Operation(),
     )
     operation.requester = this.#requesters[i] as Requester | null
+    operation.room = this.#rooms[i] as ResponseRoom | null
     operation.timing = this.#timings[i] as Timing | null
     if (this.isLost) operation.lostSince(this.sent.readUIntBE(COUNT_BYTES, SENT_BYTES))
     return operation.copy()

@@ -6,7 +6,7 @@
  */
 
 import { ByteWriter } from '../../lib/bytes.ts'
-import { block, bool, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
+import { block, bool, decode, encode, list, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
@@ -16,13 +16,21 @@ import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode } from '../operation.ts'
-import { encodeError, ResponseStatus, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
-import { MAX_EXECUTED_BYTES } from './remote-request.ts'
+import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
+import {
+  encodeError,
+  encodeWindowFull,
+  ResponseStatus,
+  readTiming,
+  TIMING_BYTES,
+  writeTiming,
+} from './operation-messages.ts'
 import type { RequestRouter } from './request-router.ts'
 
 const REQUEST = struct({
   slot: u16,
   timeoutMs: u32,
+  heardBytes: u48,
   ack: u8,
   stores: bool,
   keys: list(u32, block),
@@ -43,14 +51,14 @@ export class FunctionCalls {
     this.#router = router
     this.#executor = executor
     this.#runUnit = runUnit
-    calls.handle(CallKind.Function, (_from, body, respond) => {
-      if (respond !== null) this.#serve(body, new Timing(clock).start(), respond)
+    calls.handle(CallKind.Function, (from, body, respond) => {
+      if (respond !== null) this.#serve(from.name, body, new Timing(clock).start(), respond)
     })
   }
 
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, timing = null, origin, stores, onResult, done } = request
+    const { keys, ack, requester, room = null, timing = null, origin, stores, onResult, done } = request
     this.#router.run({
       kind: CallKind.Function,
       slot,
@@ -60,6 +68,7 @@ export class FunctionCalls {
       isIdempotent: false,
       possiblyApplied: false,
       requester,
+      room,
       execute: (confirmMs) =>
         this.#executor.runFunction(
           (operations) => this.#runUnit(operations, request),
@@ -69,7 +78,8 @@ export class FunctionCalls {
           timing,
           done,
         ),
-      encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, stores, keys, body: request.encode(), origin }),
+      encode: (timeoutMs, _sentMs, heardBytes) =>
+        encode(REQUEST, { slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -80,8 +90,8 @@ export class FunctionCalls {
   }
 
   /** Executes a request of another member. */
-  #serve(request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
-    const { slot, timeoutMs, ack, stores, keys, body, origin } = decode(REQUEST, request)
+  #serve(from: string, request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
+    const { slot, timeoutMs, heardBytes, ack, stores, keys, body, origin } = decode(REQUEST, request)
     const { handler } = this
     const [first] = keys
     if (handler === null || first === undefined) {
@@ -89,21 +99,28 @@ export class FunctionCalls {
       return
     }
     const execute = (confirmMs: number): void => {
+      const window = this.#router.responseWindow(from)
+      if (!window.admits(heardBytes)) {
+        respond(encodeWindowFull(window.sentBytes))
+        return
+      }
       let result: Buffer = Buffer.of()
       const run = (execute: Execute): void => {
         result = handler(body, keys, execute, databaseOf(first, 0))
+        window.produced(0, result.length)
       }
       const runUnit = (operations: OperationRunner): void => this.#runUnit(operations, { origin, stores, run })
       this.#executor.runFunction(runUnit, slot, ack as AckMode, confirmMs, timing, (error) => {
+        window.sent(result.length)
         if (error !== null) respond(encodeError(error, timing))
-        else if (result.length > MAX_EXECUTED_BYTES)
+        else if (result.length > MAX_UNIT_RESULT_BYTES)
           fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
         else
           respond(
             writeTiming(
               new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ResponseStatus.Done).block(result),
               timing,
-            ).toBuffer(),
+            ).view(),
           )
       })
     }

@@ -18,6 +18,7 @@ import { decodeTags, encodeTags } from '../../model/tags.ts'
 import type { Timing } from '../../model/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import { AckMode, Condition, ExpiryMode, MAX_EXPIRY_MS, Op, Operation, type Outcome, Result } from '../operation.ts'
+import { NoRoomError, SMALL_RESULT_BYTES } from '../response-room.ts'
 
 const HAS_EXPIRY = 1
 const HAS_VERSION = 2
@@ -28,6 +29,8 @@ const HAS_TAGS = 16
 const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
 const HAS_MAX_STALE = 128
+/** Among the flags: a limit for the result follows. Without it, the result must be small. */
+const HAS_ROOM = 0x8000
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
@@ -38,7 +41,7 @@ const PLAIN_BYTES = 14
  * A call of kind `CallKind.Operation` or `CallKind.Transaction`:
  *
  *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
- *     u48 time of sending, in ms since 1970
+ *     u48 time of sending, in ms since 1970 | u48 count of the response window
  *
  * Returns a view of `writer`, which must be empty.
  */
@@ -48,17 +51,20 @@ export function encodeRequest(
   slot: number,
   patienceMs: number,
   sentMs: number = 0,
+  heardBytes: number = 0,
   writer: ByteWriter = new ByteWriter(),
 ): Buffer {
   writer.u16(slot).u32(Math.max(0, patienceMs))
   if (kind === CallKind.Transaction) writer.u32(operations.length)
   for (const operation of operations) writeOperation(writer, operation)
-  return writer.u48(sentMs).view()
+  return writer.u48(sentMs).u48(heardBytes).view()
 }
 
 export interface DecodedRequest {
   /** The result of `HybridClock.sentMs` at the sender. */
   readonly sentMs: number
+  /** See `ResponseWindow`. */
+  readonly heardBytes: number
   readonly kind: CallKind
   readonly slot: number
   /** After this time, the request must not be started. */
@@ -74,7 +80,7 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   const operations: Operation[] = []
   for (let left = kind === CallKind.Transaction ? reader.u32() : 1; left > 0; left--)
     operations.push(readOperation(reader, new Operation()))
-  return { kind, slot, timeoutMs, operations, sentMs: reader.u48() }
+  return { kind, slot, timeoutMs, operations, sentMs: reader.u48(), heardBytes: reader.u48() }
 }
 
 /** Other operations have no version, and their origin takes its place in messages. */
@@ -124,6 +130,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
     ack,
     kind,
     comparedBytes,
+    hasRoom,
     key,
     keyStart,
     keyEnd,
@@ -142,11 +149,17 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
     (maxStaleMs === 0 ? 0 : HAS_MAX_STALE) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
-  if (present === 0) {
+  if (present === 0 && !hasRoom) {
     writePlain(writer, operation)
     return
   }
-  writer.u8(code).u8(present).u8(kind).u16(flags).u8(condition)
+  writer
+    .u8(code)
+    .u8(present)
+    .u8(kind)
+    .u16(hasRoom ? flags | HAS_ROOM : flags)
+    .u8(condition)
+  if (hasRoom) writer.u32(operation.maxResultBytes)
   if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
   if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
   // A larger offset is beyond the largest value anyway.
@@ -195,8 +208,10 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   operation.reset(reader.u8() as Op)
   const present = reader.u8()
   operation.kind = Math.min(reader.u8(), ValueKind.Stream) as ValueKind
-  operation.flags = reader.u16()
+  const flags = reader.u16()
+  operation.flags = flags & ~HAS_ROOM
   operation.condition = reader.u8() as Condition
+  operation.maxResultBytes = (flags & HAS_ROOM) === 0 ? SMALL_RESULT_BYTES : reader.u32()
   if ((present & HAS_EXPIRY) !== 0) {
     const mode = reader.u8()
     if (mode !== ExpiryMode.Keep && mode !== ExpiryMode.In && mode !== ExpiryMode.At)
@@ -311,13 +326,22 @@ export const ResponseStatus = codes('ResponseStatus', {
   Error: 3,
   /** In a batch: not executed, and must be sent as a single request. */
   RetrySingle: 4,
+  /** Not executed: the sender must make room for a result. Its u32 size follows. */
+  NoRoom: 5,
+  /** Not executed: the response window is full. Its u48 count follows. */
+  WindowFull: 6,
 })
 
 /** After `ResponseStatus.Refused` for an operation: the term of the slot, as far as it is known. */
 export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
 
-export function writeError(writer: ByteWriter, { code, message }: CacheError): ByteWriter {
-  return writer.u8(ResponseStatus.Error).text(code).block(Buffer.from(message))
+export function writeError(writer: ByteWriter, error: CacheError): ByteWriter {
+  if (error instanceof NoRoomError) return writer.u8(ResponseStatus.NoRoom).u32(error.bytes)
+  return writer.u8(ResponseStatus.Error).text(error.code).block(Buffer.from(error.message))
+}
+
+export function encodeWindowFull(sentBytes: number): Buffer {
+  return new ByteWriter(8).u8(ResponseStatus.WindowFull).u48(sentBytes).view()
 }
 
 export function encodeError(error: CacheError, timing: Timing | null = null): Buffer {

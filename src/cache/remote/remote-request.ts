@@ -9,7 +9,6 @@ import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
-import { isCollectionCommand } from '../execute/transaction-size.ts'
 import {
   isIdempotent,
   type OnOutcome,
@@ -18,30 +17,21 @@ import {
   type Outcome,
   operationRow,
   type Requester,
-  Result,
+  returnsValue,
 } from '../operation.ts'
+import type { ResponseRoom } from '../response-room.ts'
 import {
   type DecodedRequest,
   encodeError,
   encodeRequest,
+  encodeWindowFull,
   ResponseStatus,
   readOutcome,
   readTiming,
-  TIMING_BYTES,
   writeOutcome,
   writeTiming,
 } from './operation-messages.ts'
-
-/**
- * Limit for the results of a transaction for another member. One value of the largest size fits,
- * and it is well below the largest message.
- */
-export const MAX_RESPONSE_BYTES = 33 * 1024 * 1024
-/**
- * Limit for results whose size is known only after they were executed, such as the items of a pop.
- * They are lost above it, so it is as close to the largest message as its other fields allow.
- */
-export const MAX_EXECUTED_BYTES = 63 * 1024 * 1024
+import type { ResponseWindow } from './response-window.ts'
 
 export type Respond = (response: Buffer) => void
 
@@ -68,12 +58,20 @@ export interface RemoteRequest extends Request {
   /** May be sent again if its response was lost. */
   readonly isIdempotent: boolean
   readonly requester: Requester | null
+  readonly room: ResponseRoom | null
+  /** It was refused for lack of room, so its deadline has begun anew. */
+  neededRoom?: boolean
+  /** Room was made for a result of this size. */
+  madeRoom?(bytes: number): void
   /**
    * A write was sent and its response lost. Later errors must not claim that it was not executed.
    */
   possiblyApplied: boolean
-  /** `sentMs` is the result of `HybridClock.sentMs`. May return a view of the empty `writer`. */
-  encode(patienceMs: number, sentMs: number, writer: ByteWriter): Buffer
+  /**
+   * `sentMs` is the result of `HybridClock.sentMs`, and `heardBytes` that of the `ResponseWindow`.
+   * May return a view of the empty `writer`.
+   */
+  encode(patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter): Buffer
   /** The response to the message with `sentMs` was lost. */
   lostSince?(sentMs: number): void
   /**
@@ -92,10 +90,11 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
     bytes: list.reduce((sum, operation) => sum + operation.bytes, 0),
     timing: first?.timing ?? null,
     requester: first?.requester ?? null,
+    room: first?.room ?? null,
     writes: list.some(({ code }) => operationRow(code)?.writes),
     possiblyApplied: false,
-    encode: (patienceMs: number, sentMs: number, writer: ByteWriter) =>
-      encodeRequest(kind, list, slot, patienceMs, sentMs, writer),
+    encode: (patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter) =>
+      encodeRequest(kind, list, slot, patienceMs, sentMs, heardBytes, writer),
     lostSince: (sentMs: number) => {
       for (const operation of list) operation.lostSince(sentMs)
     },
@@ -116,6 +115,7 @@ export function operationRequest(
   }
   const request: RemoteRequest = Object.assign(partsOf(CallKind.Operation, [operation], slot), {
     isIdempotent: isIdempotent(operation),
+    madeRoom: (bytes: number) => operation.madeRoom(bytes),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
     onResponse: (reader: ByteReader) => {
       const outcome = readOutcome(reader)
@@ -157,22 +157,23 @@ export function transactionRequest(
 
 /** A request of another member. `respond` gets the response. */
 export function peerRequest(
-  { kind, operations, slot }: DecodedRequest,
+  { kind, operations, slot, heardBytes }: DecodedRequest,
   executor: Executor,
+  window: ResponseWindow,
   respond: Respond,
   fail: Request['fail'],
 ): Request {
   const parts = partsOf(kind, operations, slot)
   const execute = (confirmMs: number): void => {
-    const bytes = executor.responseBytes(operations)
-    if (kind === CallKind.Transaction && bytes > MAX_RESPONSE_BYTES) {
-      const why = `the transaction may return ${bytes} bytes, over the limit of ${MAX_RESPONSE_BYTES} at another member: nothing was executed`
-      fail(new CacheError('MESSAGE_TOO_LARGE', why))
+    if (kind === CallKind.Transaction && !window.admits(heardBytes) && operations.some(returnsValue)) {
+      respond(encodeWindowFull(window.sentBytes))
       return
     }
-    const out = new ByteWriter(bytes + TIMING_BYTES).u8(ResponseStatus.Done)
+    const out = new ByteWriter(256).u8(ResponseStatus.Done)
+    let windowBytes = 0
     const done: Finished = (error) => {
       respond(error === null ? writeTiming(out, parts.timing).view() : encodeError(error, parts.timing))
+      window.sent(windowBytes)
       out.recycle()
     }
     if (kind === CallKind.Operation) {
@@ -185,23 +186,15 @@ export function peerRequest(
     const countAt = out.length
     let count = 0
     out.u32(0)
-    let roomBytes = MAX_EXECUTED_BYTES - bytes
     const each: OnOutcome = (index, outcome) => {
-      const { entry } = outcome
-      const resultBytes =
-        entry !== null && isCollectionCommand(operations[index] as Operation) ? entry.valueEnd - entry.valueStart : 0
-      writeOutcome(out.u32(index), resultBytes <= roomBytes ? outcome : leftOut(outcome))
-      if (resultBytes <= roomBytes) roomBytes -= resultBytes
+      writeOutcome(out.u32(index), outcome)
+      window.produced(windowBytes, out.length)
+      windowBytes = out.length
       out.patchU32(countAt, ++count)
     }
     executor.runAll(operations, slot, confirmMs, each, done)
   }
   return Object.assign(parts, { execute, fail })
-}
-
-/** Takes the place of an outcome that does not fit into the response. */
-function leftOut({ written }: Outcome): Outcome {
-  return Object.assign(new Result(), { written, error: written ? 'OUTCOME_UNKNOWN' : 'MESSAGE_TOO_LARGE' })
 }
 
 /**

@@ -5,7 +5,7 @@
  * be reached. Queued requests are tried again when routes change, and at intervals, until
  * `forwardTimeoutMs` has passed. A refusal contains the known term, and the request may follow it.
  * After a broken connection, only idempotent requests are sent again. The queue is limited in
- * number and bytes.
+ * number and bytes. A request that was refused for lack of room waits for it, and begins anew.
  *
  * Requests of other members for a slot that is being transferred to this member wait here. The old
  * primary names this member before it has read the transfer record.
@@ -26,6 +26,7 @@ import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
+import { clientGone, NoRoomError, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import {
   type DecodedRequest,
   decodeRequest,
@@ -37,6 +38,7 @@ import {
   writeError,
 } from './operation-messages.ts'
 import { errorAfterFailure, operationRequest, peerRequest, type RemoteRequest, type Request } from './remote-request.ts'
+import { ResponseWindow } from './response-window.ts'
 import { SendWindows } from './send-window.ts'
 
 interface Pending {
@@ -68,6 +70,8 @@ export class RequestRouter {
   readonly #queued = new Map<number, Waiting>()
   readonly #replicaReads: ReplicaReads
   readonly #windows: SendWindows
+  /** By member. */
+  readonly #responseWindows = new Map<string, ResponseWindow>()
   readonly #counters: Counters
   readonly #wakeSoon: () => void
   readonly #wakeLater: () => void
@@ -92,15 +96,15 @@ export class RequestRouter {
     this.#wakeSoon = coalesced(context.clock, 'soon', () => this.retryQueued())
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.Operation, CallKind.Transaction]) {
-      context.calls.handle(kind, (_from, body, respond) => {
+      context.calls.handle(kind, (from, body, respond) => {
         if (respond === null) return
         if (body.length < MIN_POOLED_BYTES) {
-          this.#serve(decodeRequest(kind, kept(body)), respond)
+          this.#serve(from.name, decodeRequest(kind, kept(body)), respond)
           return
         }
         // A large message that waits would become garbage that only a major collection frees.
         const copy = buffers.take(body.length)
-        this.#serve(decodeRequest(kind, copy.subarray(0, body.copy(copy))), (response) => {
+        this.#serve(from.name, decodeRequest(kind, copy.subarray(0, body.copy(copy))), (response) => {
           respond(response)
           // The executor may still read the request after it has responded.
           context.clock.soon(() => buffers.release(copy))
@@ -111,11 +115,35 @@ export class RequestRouter {
 
   /** The request for one operation, which must own its bytes. */
   requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
-    return operationRequest(operation, slot, this.#executor, (error, outcome) => {
+    const request = operationRequest(operation, slot, this.#executor, (error, outcome) => {
+      if (error instanceof NoRoomError) {
+        this.runWithRoom(request, error.bytes)
+        return
+      }
       this.#counters.countHit(operation.code, outcome)
       if (error === null) done(null, outcome)
       else done(error, null)
     })
+    return request
+  }
+
+  /** Runs a request when there is room for a result of this size. The wait has no deadline. */
+  runWithRoom(request: RemoteRequest, bytes: number): void {
+    request.timing?.enter('queue')
+    request.neededRoom = true
+    whenRoom(this.#context.clock, request, bytes, () => {
+      request.madeRoom?.(bytes)
+      this.run(request)
+    })
+  }
+
+  responseWindow(name: string): ResponseWindow {
+    let window = this.#responseWindows.get(name)
+    if (window === undefined) {
+      window = new ResponseWindow()
+      this.#responseWindows.set(name, window)
+    }
+    return window
   }
 
   /**
@@ -179,7 +207,7 @@ export class RequestRouter {
       remote?.requester?.gone &&
       this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + HALF_CLOSE_MS
     ) {
-      request.fail(new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed'))
+      request.fail(clientGone())
       return
     }
     const { ownership } = this.#context
@@ -235,12 +263,13 @@ export class RequestRouter {
     let left = true
     const sentMs = this.#context.hybrid.sentMs()
     const writer = new ByteWriter(256)
-    this.#context.calls.call(name, request.kind, request.encode(leftMs, sentMs, writer), leftMs, (failure, body) => {
+    const message = request.encode(leftMs, sentMs, this.responseWindow(name).heardBytes, writer)
+    this.#context.calls.call(name, request.kind, message, leftMs, (failure, body) => {
       // During this call.
       if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
       if (failure === 'lost') request.lostSince?.(sentMs)
       if (left && request.writes) this.#replicaReads.written(request.slot)
-      if (body !== null) this.#answered(pending, request, body)
+      if (body !== null) this.#answered(pending, request, body, name)
       else this.#failed(pending, request, failure, name)
       // Last, because a malformed response throws and is then reported as lost.
       this.#windows.leave(name, request.bytes)
@@ -278,7 +307,7 @@ export class RequestRouter {
     this.#enqueue(pending)
   }
 
-  #answered(pending: Pending, request: RemoteRequest, body: Buffer): void {
+  #answered(pending: Pending, request: RemoteRequest, body: Buffer, name: string): void {
     const reader = new ByteReader(body)
     const response = reader.u8()
     if (response === ResponseStatus.Done) {
@@ -287,6 +316,11 @@ export class RequestRouter {
       const error = readError(reader)
       readTiming(reader, request.timing)
       request.fail(error)
+    } else if (response === ResponseStatus.NoRoom) {
+      this.runWithRoom(request, reader.u32())
+    } else if (response === ResponseStatus.WindowFull) {
+      this.responseWindow(name).heardBytes = reader.u48()
+      this.runWithRoom(request, UNKNOWN_BYTES)
     } else {
       this.#refused(pending, KNOWN_TERM.read(reader))
     }
@@ -326,7 +360,7 @@ export class RequestRouter {
    * A request of another member. It is executed if this member is primary, waits if this member may
    * be about to become primary, and is refused otherwise.
    */
-  #serve(request: DecodedRequest, respond: (response: Buffer) => void): void {
+  #serve(from: string, request: DecodedRequest, respond: (response: Buffer) => void): void {
     const { operations, slot, timeoutMs, sentMs } = request
     const [error] = operations.flatMap((operation) => errorOfForwarded(operation, slot) ?? [])
     if (error !== undefined) {
@@ -336,7 +370,8 @@ export class RequestRouter {
     this.#context.hybrid.pass(sentMs)
     const timing = new Timing(this.#context.clock).start()
     for (const operation of operations) operation.timing = timing
-    this.serve(peerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
+    const window = this.responseWindow(from)
+    this.serve(peerRequest(request, this.#executor, window, respond, this.refusal(slot, respond)), timeoutMs)
   }
 
   /**

@@ -1,17 +1,15 @@
 /**
  * Client memory: limits the memory that the clients of all protocol servers use on this member.
  *
- * 1. Unread responses stop the execution of a connection's requests, never the reading of its
+ * 1. Input, output and state such as subscriptions share one budget. A request with a large
+ *    response waits until the budget has room for it (`room-queue.ts`).
+ * 2. Unread responses stop the execution of a connection's requests, never the reading of its
  *    input.
- * 2. Waiting input, unread output and state such as subscriptions count towards a limit for each
- *    connection and a limit for all. If a limit is exceeded, the largest connection is closed, with
- *    a counter and a log line. Redis 7 calls this client eviction (`maxmemory-clients`).
- * 3. Reading pauses only while a connection waits for this member, which continues without the
+ * 3. Input, state, messages and small responses cannot wait for room. If they alone exceed the
+ *    budget or the limit for one connection, the connection with the most of them is closed, with a
+ *    counter and a log line. Redis 7 calls this client eviction (`maxmemory-clients`).
+ * 4. Reading pauses only while a connection waits for this member, which continues without the
  *    client. The oldest unfinished request always continues.
- * 4. A response exists only after its request was executed, and can be larger than both limits. So
- *    responses up to the size of a reserve do not count for their connection, and those of one
- *    connection do not count for all. A connection gets this reserve instead of being closed. A new
- *    response takes it from an older one, so a client that does not read cannot keep it.
  *
  * Each protocol server opens one account for each connection, and reports every change of its size.
  * The accounts are also the list of clients for Top.
@@ -28,6 +26,7 @@ import assert from 'node:assert/strict'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { ClientGroup } from '../../observability/top/top-report.ts'
+import { Room, RoomQueue } from './room-queue.ts'
 
 /** A connection as the limits see it. */
 export interface MemoryClient {
@@ -43,6 +42,11 @@ export interface MemoryClient {
    */
   evict(reason: string): void
   /**
+   * Updates the account, because a socket does not report every write that has ended. Returns the
+   * number of bytes that were sent since the connection was opened.
+   */
+  measureOutput(): number
+  /**
    * Stops reading from the connection, or continues. Absent if the library that reads the
    * connection cannot do it.
    */
@@ -52,18 +56,8 @@ export interface MemoryClient {
 export interface ClientMemoryLimits {
   /** Limit for each connection. */
   readonly connectionBytes: number
-  /** Limit for all connections together. */
+  /** The budget of all connections together. */
   readonly totalBytes: number
-  /** Room for responses in addition to both limits. It exists once for all connections. */
-  readonly reserveBytes: number
-}
-
-/**
- * The reserve for the largest response: a whole collection, the reply of a script, or a value in
- * which JSON escapes each byte with six.
- */
-export function reserveBytesFor(maxValueBytes: number): number {
-  return Math.max(MIN_RESERVE_BYTES, 6 * maxValueBytes)
 }
 
 /**
@@ -72,11 +66,13 @@ export function reserveBytesFor(maxValueBytes: number): number {
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
-const MIN_RESERVE_BYTES = 64 * 1024 * 1024
+/** A whole collection fits into a response of this size. */
+const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
 
 export class ClientMemory {
   readonly limits: ClientMemoryLimits
+  readonly rooms: RoomQueue
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #open = new Set<ClientAccount>()
@@ -87,11 +83,11 @@ export class ClientMemory {
   /** When a connection last continued or the first one was paused, by `Clock.now`. */
   #resumedMs = 0
   #watching: Timer | null = null
-  /** The account whose responses are in the reserve. */
-  #reserved: ClientAccount | null = null
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
+  /** The part of the output that has had room. */
+  #grantedBytes = 0
   /** Connections closed because of a limit. */
   evictedTotal = 0
   /** Gets the requests of a closed connection that `collect` has not returned. */
@@ -101,11 +97,21 @@ export class ClientMemory {
     this.limits = limits
     this.#clock = clock
     this.#logger = logger
+    this.rooms = new RoomQueue(this, clock)
   }
 
-  /** The largest response that is worth building. */
+  /** Limit for one response. */
   get maxResponseBytes(): number {
-    return Math.max(this.limits.connectionBytes, this.limits.reserveBytes)
+    return Math.max(this.limits.connectionBytes, LARGEST_RESPONSE_BYTES)
+  }
+
+  get usedBytes(): number {
+    return this.inputBytes + this.outputBytes + this.#stateBytes
+  }
+
+  /** O(connections). */
+  withOutput(): ClientAccount[] {
+    return [...this.#holding].filter(({ outputBytes }) => outputBytes > 0)
   }
 
   open(client: MemoryClient): ClientAccount {
@@ -130,35 +136,39 @@ export class ClientMemory {
    * Called by accounts when their size has changed. O(1), plus O(accounts) for each connection that
    * must be closed.
    */
-  changed(account: ClientAccount, inputDelta: number, outputDelta: number, stateDelta: number): void {
+  changed(
+    account: ClientAccount,
+    inputDelta: number,
+    outputDelta: number,
+    stateDelta: number,
+    responseDelta: number,
+  ): void {
     this.#stateBytes += stateDelta
     this.inputBytes += inputDelta
     this.outputBytes += outputDelta
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
-    if (account === this.#reserved && account.responseBytes === 0) this.#reserved = null
+    if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
-    if (inputDelta + outputDelta + stateDelta <= 0) return
+    // Input that grows can leave a waiting request only the overdraft.
+    this.rooms.wake()
+    if (inputDelta <= 0 && stateDelta <= 0 && outputDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
-    if (account.bytes - this.#reservableBytes(account) > connectionBytes)
-      this.#evict(account, `this connection uses more than ${connectionBytes} bytes`)
-    while (this.inputBytes + this.outputBytes + this.#stateBytes - this.#reservableBytes(this.#reserved) > totalBytes) {
-      const largest = this.#largest()
-      if (this.#mayReserve(largest, largest === account && outputDelta > 0)) this.#reserved = largest
-      else this.#evict(largest, `all clients use more than ${totalBytes} bytes, and this connection uses most`)
-    }
+    if (account.ungrantedBytes > connectionBytes)
+      this.evict(account, `this connection uses more than ${connectionBytes} bytes`)
+    while (this.usedBytes - this.#grantedBytes > totalBytes)
+      this.evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
     if (inputDelta > 0 && this.inputBytes > totalBytes * PAUSE_SHARE) this.#pause(account)
   }
 
-  #reservableBytes(account: ClientAccount | null): number {
-    return account === null ? 0 : Math.min(account.responseBytes, this.limits.reserveBytes)
-  }
-
-  /** The reserve is for a connection that is large because of its responses. */
-  #mayReserve(account: ClientAccount, hasNewOutput: boolean): boolean {
-    if (account === this.#reserved || 2 * account.responseBytes <= account.bytes) return false
-    return this.#reserved === null || hasNewOutput
+  /** A response that has not asked for room has it all the same if it fits into the budget. */
+  #responsesChanged(account: ClientAccount, deltaBytes: number): void {
+    this.rooms.outputChanged(account, deltaBytes)
+    const isGranted = deltaBytes > 0 && (account.rooms > 0 || this.rooms.freeBytes >= 0)
+    const grantedBytes = Math.min(account.responseBytes, account.grantedBytes + (isGranted ? deltaBytes : 0))
+    this.#grantedBytes += grantedBytes - account.grantedBytes
+    account.grantedBytes = grantedBytes
   }
 
   #pause(account: ClientAccount): void {
@@ -200,7 +210,7 @@ export class ClientMemory {
     return undefined
   }
 
-  #evict(account: ClientAccount, reason: string): void {
+  evict(account: ClientAccount, reason: string): void {
     const { client, inputBytes, outputBytes, stateBytes } = account
     this.evictedTotal++
     this.#logger.warn(
@@ -211,12 +221,12 @@ export class ClientMemory {
     client.evict(reason)
   }
 
-  /** Without the bytes in the reserve. The earliest one of several with the same size. */
+  /** Without the responses that have had room. The earliest one of several with the same size. */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
     let largestBytes = 0
     for (const account of this.#holding) {
-      const bytes = account.bytes - (account === this.#reserved ? this.#reservableBytes(account) : 0)
+      const bytes = account.ungrantedBytes
       if (bytes <= largestBytes) continue
       largest = account
       largestBytes = bytes
@@ -234,8 +244,14 @@ export class ClientAccount {
   inputBytes = 0
   /** Responses and messages that the client has not read. */
   outputBytes = 0
-  /** The part of `outputBytes` that stops further requests, so it cannot grow without end. */
+  /** The part of `outputBytes` that the client has asked for. */
   responseBytes = 0
+  /** The part of `responseBytes` that has had room. */
+  grantedBytes = 0
+  /** The rooms that its requests have taken: their number and their size. */
+  rooms = 0
+  reservedBytes = 0
+  isClosed = false
   /** Subscriptions and watched keys. */
   stateBytes = 0
   /** The connection was paused before, so it is not paused again until its input is used up. */
@@ -250,6 +266,19 @@ export class ClientAccount {
 
   get bytes(): number {
     return this.inputBytes + this.outputBytes + this.stateBytes
+  }
+
+  get ungrantedBytes(): number {
+    return this.bytes - this.grantedBytes
+  }
+
+  /** Whether some of the budget is free for a further request. */
+  get hasRoom(): boolean {
+    return this.#memory.rooms.isOpen
+  }
+
+  newRoom(): Room {
+    return new Room(this.#memory, this)
   }
 
   get newRequests(): number {
@@ -267,20 +296,23 @@ export class ClientAccount {
 
   /** Must be called when the connection has closed. */
   close(): void {
+    this.isClosed = true
     this.update(0, 0)
+    this.#memory.rooms.closed(this)
     this.#memory.closed(this)
   }
 
   /** Reports the memory that the connection uses. This call may close the connection. */
   update(inputBytes: number, outputBytes: number, stateBytes: number = 0, responseBytes: number = 0): void {
-    this.responseBytes = responseBytes
+    const responseDelta = responseBytes - this.responseBytes
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes
     const stateDelta = stateBytes - this.stateBytes
-    if (inputDelta === 0 && outputDelta === 0 && stateDelta === 0) return
+    if (inputDelta === 0 && outputDelta === 0 && stateDelta === 0 && responseDelta === 0) return
+    this.responseBytes = responseBytes
     this.stateBytes = stateBytes
     this.inputBytes = inputBytes
     this.outputBytes = outputBytes
-    this.#memory.changed(this, inputDelta, outputDelta, stateDelta)
+    this.#memory.changed(this, inputDelta, outputDelta, stateDelta, responseDelta)
   }
 }

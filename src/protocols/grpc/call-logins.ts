@@ -4,13 +4,17 @@
  * `authorization`, in the format of HTTP. A call ends if its user loses a permission meanwhile.
  */
 import type { Metadata } from '@grpc/grpc-js'
+import type { ResponseRoom } from '../../cache/response-room.ts'
 import { CacheError } from '../../model/errors.ts'
+import type { Timing } from '../../model/timing.ts'
 import type { Grant, LoginDone, Permission } from '../connections/client-login.ts'
+import type { FaultBarrier } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
 
 export interface AuthorizedCall {
+  readonly room: ResponseRoom | null
   /** Ends the call without a result. */
   revoke(loss: CacheError): void
 }
@@ -50,10 +54,10 @@ export class CallLogins {
   }
 
   /** The cache as the user of an authorized call may use it. */
-  cacheOf(metadata: Metadata): UserCache {
+  cacheOf(metadata: Metadata, timing: Timing, barrier: FaultBarrier): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
-    return authorized.grant.cache
+    return authorized.grant.cache.forRequest(timing, barrier, authorized.call.room)
   }
 
   ended(metadata: Metadata): void {

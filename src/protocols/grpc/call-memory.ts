@@ -11,6 +11,7 @@ import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
 import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
 import { garbage } from '../../lib/garbage.ts'
+import type { Room } from '../connections/room-queue.ts'
 import type { Reservation } from './budget.ts'
 import type { Connection } from './connection.ts'
 
@@ -32,6 +33,8 @@ interface CallInternals {
 }
 
 export class CallMemory {
+  /** For the response. `null` if the connection has closed. */
+  readonly room: Room | null
   readonly #call: ServerInterceptingCallInterface
   readonly #stream: ServerHttp2Stream
   readonly #connection: Connection | null
@@ -55,17 +58,13 @@ export class CallMemory {
     this.#stream = internals.stream
     this.#connection = connection
     this.#isStream = isStream
+    this.room = connection?.newRoom() ?? null
     this.#countFrames()
     this.#countDecompressed(internals)
     this.#stream.once('close', () => {
       this.#report(0, 0)
       this.#release()
     })
-  }
-
-  /** The client has left so much unread that a further large response should not be buffered. */
-  get isCongested(): boolean {
-    return this.#connection?.isCongested ?? false
   }
 
   /** Reads the next message, as soon as the budget allows it. */
@@ -76,14 +75,15 @@ export class CallMemory {
 
   /** Calls `run` when the request may be executed, or never if the call ends first. */
   execute(run: () => void): void {
-    if (this.#connection !== null) this.#connection.requests++
-    this.#execute(run)
-  }
-
-  /** Like `execute`, but takes the whole budget, because the size of the response is not known. */
-  executeAlone(run: () => void): void {
-    this.#release()
-    this.#reserve(this.#connection?.budget.limitBytes ?? 0, () => this.#execute(run))
+    const connection = this.#connection
+    const runOpen = (): void => {
+      if (!this.#stream.closed && connection?.isClosed !== true) run()
+    }
+    if (connection === null) runOpen()
+    else {
+      connection.requests++
+      connection.execute(runOpen)
+    }
   }
 
   /** The request, or its last message, is no longer needed. */
@@ -97,6 +97,7 @@ export class CallMemory {
   /** The call has ended. grpc-js discards the rest of the request, which needs no budget. */
   end(): void {
     this.#ended = true
+    this.room?.close()
     this.releaseInput()
   }
 
@@ -149,14 +150,6 @@ export class CallMemory {
       this.#paused = false
       if (this.#reading) this.#call.startRead()
     })
-  }
-
-  #execute(run: () => void): void {
-    const runOpen = (): void => {
-      if (!this.#stream.closed && this.#connection?.isClosed !== true) run()
-    }
-    if (this.#connection === null) runOpen()
-    else this.#connection.execute(runOpen)
   }
 
   #reserve(bytes: number, granted: () => void): void {

@@ -1,10 +1,6 @@
 /**
  * Call watch: an interceptor for all calls. It counts and measures them, reports their memory, and
  * ends a call if its request does not arrive in time.
- *
- * The size of a response is not known before the call is executed, and other members may answer
- * many reads at once. If the connection is congested by then, the response to a read is dropped,
- * and the read is repeated when the client has caught up.
  */
 import {
   type Metadata,
@@ -13,6 +9,7 @@ import {
   type ServerInterceptor,
   status,
 } from '@grpc/grpc-js'
+import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { RefusalLog } from '../../observability/refusal-log.ts'
@@ -36,7 +33,7 @@ type Method = Parameters<ServerInterceptor>[0]
 type Listener = Parameters<ServerInterceptingCall['start']>[0]
 type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 
-/** Methods without side effects whose responses can be large. */
+/** Methods with a single response and without side effects. */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
 
 export function watchCalls(context: WatchContext): ServerInterceptor {
@@ -46,13 +43,12 @@ export function watchCalls(context: WatchContext): ServerInterceptor {
 class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
   readonly #path: string
   readonly #isRequestStream: boolean
+  readonly #isResponseStream: boolean
   readonly #mayWrite: boolean
   readonly #context: WatchContext
   readonly #memory: CallMemory
   readonly #startMs: number
   #stopWaiting = (): void => {}
-  /** Executes the request again. Only for reads, and only once. */
-  #repeat: (() => void) | null = null
   #metadata: Metadata | null = null
   #isExecuted = false
   #ended = false
@@ -65,11 +61,16 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
     super(call)
     this.#path = method.path
     this.#isRequestStream = method.requestStream
+    this.#isResponseStream = method.responseStream
     this.#mayWrite = !method.responseStream && !READS.has(method.path)
     this.#context = context
     this.#memory = new CallMemory(call, context.connections.get(call.getPeer()), method.responseStream)
     this.#startMs = context.clock.now()
     if (!method.requestStream) this.#expectRequest()
+  }
+
+  get room(): ResponseRoom | null {
+    return this.#memory.room
   }
 
   override start(listener: Listener): void {
@@ -89,13 +90,11 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
       },
       onReceiveHalfClose: () => {
         this.#stopWaiting()
-        const run = (): void => {
+        this.#memory.execute(() => {
           if (this.#ended) return
           this.#isExecuted = true
           listener.onReceiveHalfClose()
-        }
-        if (READS.has(this.#path)) this.#repeat = run
-        this.#memory.execute(run)
+        })
       },
       // Also called after the status. Called alone if the client, its deadline or its connection
       // ended the call.
@@ -118,12 +117,6 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
 
   override sendMessage(message: unknown, callback: () => void): void {
     if (this.#ended) return
-    const repeat = this.#repeat
-    this.#repeat = null
-    if (repeat !== null && this.#memory.isCongested) {
-      this.#memory.executeAlone(repeat)
-      return
-    }
     this.#sending = true
     super.sendMessage(message, () => {
       this.#sending = false
@@ -134,6 +127,7 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
       this.#memory.startRead()
     })
     this.#memory.reportOutput()
+    if (!this.#isResponseStream) this.room?.release()
   }
 
   override sendStatus(sent: Status): void {

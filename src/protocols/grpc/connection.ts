@@ -11,6 +11,8 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { ClientLogin, type ClientLoginParts } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
+import type { Room } from '../connections/room-queue.ts'
+import { sentBytes } from '../connections/shared-read-buffer.ts'
 import { FaultBarrier } from '../requests/fault-barrier.ts'
 import { Budget } from './budget.ts'
 
@@ -19,14 +21,14 @@ type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 /** If a client leaves more than this unread, its requests are not executed. */
 const PAUSE_BYTES = 256 * 1024
 /**
- * Share of a connection's limit for large requests, and again for unread responses. The rest is for
- * the flow control windows of paused calls, and for one message above the share.
+ * Share of a connection's limit for large requests. The rest is for the flow control windows of
+ * paused calls, and for one message above the share.
  */
 const LARGE_SHARE = 1 / 4
 
 export class Connection implements MemoryClient {
   readonly login: ClientLogin
-  /** For the calls with large messages. */
+  /** For the calls with large requests. */
   readonly budget: Budget
   readonly #socket: Socket
   readonly #clock: Clock
@@ -64,9 +66,12 @@ export class Connection implements MemoryClient {
     return this.#socket.destroyed
   }
 
-  /** Further responses would bring the connection near its limit. */
-  get isCongested(): boolean {
-    return this.#unaryBytes > this.budget.limitBytes
+  newRoom(): Room {
+    return this.#account.newRoom()
+  }
+
+  measureOutput(): number {
+    return sentBytes(this.#socket)
   }
 
   evict(): void {
@@ -95,7 +100,7 @@ export class Connection implements MemoryClient {
     this.#inputBytes += inputDelta
     this.outputBytes += outputDelta
     if (!isStream) this.#unaryBytes += outputDelta
-    if (!this.#socket.destroyed) this.#account.update(this.#inputBytes, this.outputBytes)
+    if (!this.#socket.destroyed) this.#account.update(this.#inputBytes, this.outputBytes, 0, this.outputBytes)
     this.#schedule()
   }
 

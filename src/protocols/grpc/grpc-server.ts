@@ -194,10 +194,7 @@ export class GrpcServer {
     const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }
     for (const [name, methods] of Object.entries(services)) {
       logins.add(name, methods)
-      this.#server.addService(
-        definition[name] as ServiceDefinition,
-        implementationOf(methods, (metadata) => logins.cacheOf(metadata), context),
-      )
+      this.#server.addService(definition[name] as ServiceDefinition, implementationOf(methods, logins, context))
     }
     this.#server.addService(definition[HEALTH_SERVICE] as ServiceDefinition, this.#health.implementation())
     new ReflectionService(definition).addToServer(this.#server)

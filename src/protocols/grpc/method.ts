@@ -86,13 +86,13 @@ export interface MethodContext {
 /** Returns the handlers for grpc-js. `cacheOf` returns the cache for the user of a call. */
 export function implementationOf(
   methods: Methods,
-  cacheOf: (metadata: Metadata) => UserCache,
+  logins: { cacheOf(metadata: Metadata, timing: Timing, barrier: FaultBarrier): UserCache },
   { clock, logger, requests }: MethodContext,
 ): UntypedServiceImplementation {
   const handlerOf = ({ run }: Method): UntypedHandleCall => {
     const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
       const timing = new Timing(clock).start()
-      const cache = cacheOf(call.metadata).forRequest(timing, new FaultBarrier(fail))
+      const cache = logins.cacheOf(call.metadata, timing, new FaultBarrier(fail))
       // A stream of responses is not reported, because its client sets the pace.
       const callback: typeof respond =
         respond &&

@@ -17,6 +17,7 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
+import type { Room } from '../connections/room-queue.ts'
 import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { rethrowIfFatal } from '../requests/fault-barrier.ts'
@@ -65,6 +66,8 @@ const MAX_UNSENT_BYTES = 64 * 1024
 export class HttpConnection implements MemoryClient, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
+  /** For the current response. */
+  readonly room: Room
   /** For Top: the `User-Agent`, and the number of requests. Set by the handler. */
   name = ''
   requests = 0
@@ -112,6 +115,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#parser = new RequestParser(context.maxHeadBytes, (part) => this.#onBody(part))
     this.request = this.#parser.request
     this.#account = context.clientMemory.open(this)
+    this.room = this.#account.newRoom()
     this.#timeSlice = new TimeSlice(context.clock)
     this.#activeMs = context.clock.now()
     this.#handle = context.handlerOf(this)
@@ -208,6 +212,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       output.append(this, `${part.length.toString(16)}\r\n`, part, '\r\n')
     }
     output.flush()
+    if (this.room.isTaken) this.#reportMemory()
     if (sent !== undefined) this.socket.write(NO_BYTES, () => clock.soon(sent))
     this.#proceed()
   }
@@ -252,6 +257,11 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   evict(reason: string): void {
     if (this.#state === 'body' && this.outputBytes === 0) this.#endBody(new CacheError('TOO_MUCH_INPUT', reason))
     else this.destroy()
+  }
+
+  measureOutput(): number {
+    this.#settle()
+    return sentBytes(this.socket)
   }
 
   holdInput(held: boolean): void {
@@ -401,6 +411,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   #finish(): void {
     this.onAbort = null
     this.#body.release()
+    if (this.room.isTaken) {
+      this.#reportMemory()
+      this.room.release()
+    }
     if (!this.request.keepAlive) this.#end()
     else if (this.#parser.state === 'complete') this.#nextRequest()
     else this.#state = 'discarding'
@@ -449,6 +463,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       else if (this.#inputEnded) this.#refuse(new CacheError('REQUEST_INVALID', 'the request is incomplete'))
     }
     this.#updateReading()
+    this.#reportMemory()
+  }
+
+  #reportMemory(): void {
     const headBytes = this.#state === 'head' ? this.#parser.requestBytes : 0
     const { outputBytes } = this
     this.#account.update(this.#inputBytes + headBytes + this.#body.heldBytes, outputBytes, 0, outputBytes)

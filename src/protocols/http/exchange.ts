@@ -123,7 +123,7 @@ export class Exchange implements Requester {
   #useLogin(): void {
     const { grant } = this.#login
     if (grant === this.#grant && this.#cache?.database === 0) return
-    this.#cache = grant.cache.forRequest(this.#timing, this.barrier)
+    this.#cache = grant.cache.forRequest(this.#timing, this.barrier, this.#connection.room)
     this.#grant = grant
   }
 

@@ -8,6 +8,7 @@
  */
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, Condition, ExpiryMode, needsRefresh, Op, Operation, type Requester } from '../../cache/operation.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -31,6 +32,7 @@ export interface LeaseRequest {
   /** A value that expires within this time is computed again. */
   readonly refreshMs: number
   readonly requester: Requester
+  readonly room?: ResponseRoom | null
 }
 
 /** All fields are `null` if another client still computes the value. */
@@ -77,7 +79,7 @@ export class LeaseReads {
   /** Calls `done` once, during this call or later. */
   read(request: LeaseRequest, done: LeaseDone): void {
     const { database, key, waitMs, refreshMs } = request
-    this.#execute(database, new Operation().reset(Op.Get).setKey(key), ({ error, entry }) => {
+    this.#execute(database, new Operation().reset(Op.Get).setKey(key), request.room ?? null, ({ error, entry }) => {
       if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
         done({ error, entry, token: null })
       // The old value is better than an error.
@@ -99,11 +101,12 @@ export class LeaseReads {
   #ask(request: LeaseRequest, done: LeaseDone): void {
     const operation = askForLease(new Operation().reset(Op.Lease).setKey(request.key), request)
     operation.requester = request.requester
-    this.#execute(request.database, operation, done)
+    this.#execute(request.database, operation, request.room ?? null, done)
   }
 
   /** Other clients may wait for the same result, so an exception becomes an error for all. */
-  #execute(database: number, operation: Operation, done: LeaseDone): void {
+  #execute(database: number, operation: Operation, room: ResponseRoom | null, done: LeaseDone): void {
+    operation.setRoom(room)
     this.#cache.select(database).execute(operation, (error, outcome) => {
       let result: LeaseResult
       try {
@@ -132,7 +135,10 @@ export class LeaseReads {
         this.#groups.delete(name)
         group.stop()
       }
-      done(result)
+      // The waiters share one copy of the value, and each response is a further one.
+      const bytes = result.entry?.bytes ?? 0
+      if (request.room == null || bytes <= SMALL_RESULT_BYTES) done(result)
+      else request.room.wait(bytes, (error) => done(error === null ? result : { ...NOTHING, error }))
     }
     const waiter = { request, finish }
     const timer = this.#clock.after(request.waitMs, () => finish(NOTHING))
@@ -151,7 +157,7 @@ export class LeaseReads {
     // A client that comes during the attempt may have deleted the value that the attempt finds.
     const [first, ...others] = waiters
     if (first === undefined) return 'nothing'
-    const result = await new Promise<LeaseResult>((resolve) => this.#ask(first.request, resolve))
+    const result = await new Promise<LeaseResult>((resolve) => this.#ask({ ...first.request, room: null }, resolve))
     if (isPending(result)) return 'nothing'
     if (result.token !== null && !waiters.has(first)) {
       const { database, key } = first.request

@@ -3,10 +3,11 @@
  * between which other clients have their turn.
  */
 import type { Cache } from '../../cache/cache.ts'
-import { type AckMode, Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import { type AckMode, Op, Operation, type Outcome, type Requester, returnsValue } from '../../cache/operation.ts'
+import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
-import type { CacheError } from '../../model/errors.ts'
+import type { CacheError, Done } from '../../model/errors.ts'
 
 /**
  * Operations that may be in progress at a time, and that are begun in one turn of the event loop.
@@ -20,6 +21,7 @@ const TOUCHED = ['no', 'maybe', 'yes'] as const
  * Executes each operation by itself, wherever its key is; those on one slot in order. `done` is
  * called once, when all have finished: with the first of the errors that leave most changed, the
  * kind of operation that met it, and whether another of the operations has written something.
+ * The results count together, so further operations wait for room when they are no longer small.
  */
 export function executeInParallel(
   cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
@@ -33,8 +35,12 @@ export function executeInParallel(
   let failed: CacheError | null = null
   let failedOperation: Op = Op.Get
   let partly = false
+  let resultBytes = 0
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
+    // A `UserCache` sets the room when it executes an operation.
+    const { room } = operations[0] as Operation
+    if (room?.isWaiting === true && slots.size > 0) return false
     const slot = operation.slotIn(cache.database)
     const onSlot = slots.get(slot) ?? { open: 0, latest: operation }
     if (onSlot.open > 0) {
@@ -44,11 +50,13 @@ export function executeInParallel(
     onSlot.open++
     onSlot.latest = operation
     slots.set(slot, onSlot)
-    cache.execute(operation, (error, outcome) => {
+    const finish: Done<Outcome> = (error, outcome) => {
       onSlot.open--
       if (onSlot.open === 0) slots.delete(slot)
       if (outcome !== null) {
         partly ||= outcome.written
+        if (returnsValue(operation)) resultBytes += outcome.length
+        if (resultBytes > SMALL_RESULT_BYTES) operation.room?.collected(resultBytes)
         each(index, outcome)
       }
       if (error !== null && worse(error, failed)) {
@@ -56,7 +64,9 @@ export function executeInParallel(
         failedOperation = operation.code
       }
       onFinish()
-    })
+    }
+    if (room === null || resultBytes <= SMALL_RESULT_BYTES) cache.execute(operation, finish)
+    else room.wait(UNKNOWN_BYTES, (error) => (error === null ? cache.execute(operation, finish) : finish(error, null)))
     return true
   }
   beginEach(clock, operations.length, begin, () => done(failed, failedOperation, partly))

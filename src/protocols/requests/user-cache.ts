@@ -19,6 +19,7 @@ import type {
 import { executeListStart } from '../../cache/execute/list-batch.ts'
 import { Flag, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { promised } from '../../cache/promises.ts'
+import type { ResponseRoom } from '../../cache/response-room.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
@@ -27,6 +28,7 @@ import { explainKey } from './explain-key.ts'
 import { FaultBarrier } from './fault-barrier.ts'
 import type { KeyExplanation } from './key-facts.ts'
 import { takePrefixShare } from './prefix-share.ts'
+import { scanWithRoom } from './scan-with-room.ts'
 
 /** For the cache of a login. Its requests have barriers of their own. */
 const NO_BARRIER = new FaultBarrier((error) => {
@@ -37,6 +39,8 @@ export class UserCache {
   readonly user: User
   /** The first key that the request has used. Set only in a cache from `forRequest`. */
   firstKey: Buffer | null = null
+  /** For the response. Set only in a cache from `forRequest`. */
+  room: ResponseRoom | null = null
   #timing: Timing | null = null
   #barrier = NO_BARRIER
   readonly #cache: Cache
@@ -60,10 +64,11 @@ export class UserCache {
    * Returns a copy for one request. Its operations are measured with `timing`, and its callbacks
    * run behind `barrier`.
    */
-  forRequest(timing: Timing | null, barrier: FaultBarrier): UserCache {
+  forRequest(timing: Timing | null, barrier: FaultBarrier, room: ResponseRoom | null): UserCache {
     const cache = new UserCache(this.#cache, this.#access, this.user, this.#denied)
     cache.#timing = timing
     cache.#barrier = barrier
+    cache.room = room
     return cache
   }
 
@@ -71,7 +76,7 @@ export class UserCache {
   select(database: number): UserCache {
     if (database !== 0) this.#require('select')
     const cache = new UserCache(this.#cache.select(database), this.#access, this.user, this.#denied)
-    return cache.forRequest(this.#timing, this.#barrier)
+    return cache.forRequest(this.#timing, this.#barrier, this.room)
   }
 
   /** The number of keys in each database. Empty unless the user may read all of them. */
@@ -113,6 +118,7 @@ export class UserCache {
       done(this.#refuse(key, keyStart, keyEnd), null)
       return
     }
+    operation.setRoom(this.room)
     if (code === Op.Get) operation.flags |= Flag.AnyType
     const showsValue = code === Op.Get && (operation.flags & Flag.NoValue) === 0
     this.#cache.execute(operation, Delivery.to(done, this.#barrier, showsValue))
@@ -157,13 +163,17 @@ export class UserCache {
     else done(this.#refuse(refused.key, 0, refused.key.length), null)
   }
 
-  /** Values need the permission for `get`. Throws `PERMISSION_DENIED`. */
-  scan(query: ScanQuery): Scan {
+  /**
+   * Values need the permission for `get`. Throws `PERMISSION_DENIED`. `heldBytes`: see
+   * `scanWithRoom`.
+   */
+  scan(query: ScanQuery, heldBytes: () => number = () => 0): Scan {
     if (query.values && !this.user.mayRun('get')) {
       this.#denied('command', 'get')
       throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'get', which shows values`)
     }
-    const scan = this.#barrier.scan(this.#cache.scan(query))
+    const source = { limits: this.#cache.limits, scan: () => this.#barrier.scan(this.#cache.scan(query)) }
+    const scan = this.#barrier.scan(scanWithRoom(source, query, this.room, heldBytes))
     if (this.user.readsAllKeys && !query.values) return scan
     const visible = (page: ScanPage): ScanPage => {
       const entries = page.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd))

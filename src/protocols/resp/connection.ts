@@ -4,7 +4,7 @@
  *
  * If a client does not read its replies, the execution of its requests stops, and further input
  * waits unparsed (`WaitingInput`): a client may write a whole pipeline before it reads. Input and
- * output, including Pub/Sub messages, count as client memory, whose limits close the connection.
+ * output, including Pub/Sub messages, count as client memory (`client-memory.ts`).
  * The connection is also closed if a command does not arrive completely in time, or if the client
  * is idle for too long (`check`).
  */
@@ -18,6 +18,7 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
+import type { Room } from '../connections/room-queue.ts'
 import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { unsubscribeAll } from './commands/server/pubsub.ts'
@@ -75,6 +76,8 @@ type State = 'open' | 'ending' | 'ended' | 'closed'
 export class Connection implements SessionControl, Receiver, ReplySink, Output, MemoryClient, BufferUser {
   readonly session: Session
   readonly source: Parser
+  readonly account: ClientAccount
+  readonly room: Room
   /** Input behind that of the parser. Empty unless execution has stopped. */
   readonly #waitingInput = new WaitingInput()
   readonly #socket: Socket
@@ -110,7 +113,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #finalError = ''
   /** When the state became `ended`, by `Clock.now`. */
   #endedMs = 0
-  readonly #account: ClientAccount
   /**
    * Number of the incomplete command at the last check (`Parser.ended`), and the time when it was
    * first seen.
@@ -143,8 +145,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     })
     const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
+    this.account = context.clientMemory.open(this)
+    this.room = this.account.newRoom()
     this.#dispatcher = new Dispatcher(this.session, this, context)
-    this.#account = context.clientMemory.open(this)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
@@ -231,6 +234,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     } catch (error) {
       this.session.barrier.fail(error)
     }
+  }
+
+  replied(room: Room): void {
+    if (!room.isTaken) return
+    // The account counts only what the socket has got.
+    if (room.bytes > SLAB_BYTES || (this.#writer?.length ?? 0) > SLAB_BYTES) this.#writer?.flush()
+    room.release()
   }
 
   proceed(): void {
@@ -323,6 +333,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // A client that does not read its replies would not read this one either.
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
+  }
+
+  measureOutput(): number {
+    this.#reportMemory()
+    return sentBytes(this.#socket)
   }
 
   holdInput(held: boolean): void {
@@ -534,11 +549,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #reportMemory(): void {
-    if (this.#state === 'closed') this.#account.close()
+    if (this.#state === 'closed') this.account.close()
     else {
       const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
-      const outputBytes = this.#unsentBytes + this.#dispatcher.heldReplyBytes
-      this.#account.update(
+      const outputBytes = this.#unsentBytes
+      this.account.update(
         inputBytes,
         outputBytes,
         this.#state === 'open' ? this.session.heldBytes : 0,
@@ -647,7 +662,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #updateReading(): void {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
     const behind = this.#yielded || (waitsForReplies && this.inputBytes > MAX_WAITING_INPUT_BYTES)
-    if ((this.#inputHeld || (behind && !this.#throttled)) && !this.ended) this.#socket.pause()
+    if ((this.#inputHeld || (behind && this.#unsentBytes === 0 && !this.#throttled)) && !this.ended)
+      this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
   }
 

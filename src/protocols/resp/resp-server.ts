@@ -195,7 +195,7 @@ export class RespServer {
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
     this.#scripts = new ScriptCache(options.cache, options.clock)
-    this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.maxResponseBytes)
+    this.#atomic = new AtomicCommands(table, options.logger)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
     this.#scriptRunner = new ScriptRunner({

@@ -23,6 +23,8 @@ import type { RequestLog } from '../../observability/request-log.ts'
 import { ClientLogin, type Grant } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { requestDeadlineMs } from '../connections/request-timeout.ts'
+import type { Room } from '../connections/room-queue.ts'
+import { sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { FaultBarrier } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
@@ -109,6 +111,8 @@ export class TextSession implements MemoryClient, Requester {
   #scan: Scan | null = null
   #listed = 0
   readonly #account: ClientAccount
+  /** For the current response. */
+  readonly #room: Room
   requests = 0
   /** When the current command became the next one. */
   #sinceMs: number
@@ -128,6 +132,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#timing = new Timing(context.clock)
     this.#login = new ClientLogin(context, 'text', socket, this.#barrier)
     this.#account = context.clientMemory.open(this)
+    this.#room = this.#account.newRoom()
     this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
     this.#sinceMs = this.#activeMs = context.clock.now()
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
@@ -142,7 +147,8 @@ export class TextSession implements MemoryClient, Requester {
 
   get #cache(): UserCache {
     const { grant } = this.#login
-    if (this.#last?.grant !== grant) this.#last = { grant, cache: grant.cache.forRequest(null, this.#barrier) }
+    if (this.#last?.grant !== grant)
+      this.#last = { grant, cache: grant.cache.forRequest(null, this.#barrier, this.#room) }
     return this.#last.cache
   }
 
@@ -216,6 +222,7 @@ export class TextSession implements MemoryClient, Requester {
     if (this.#stopped) {
       this.#activeMs = this.#context.clock.now()
       this.#waitingInput.push(chunk, 0, chunk.length)
+      this.#updateReading()
       this.#reportMemory()
       return
     }
@@ -260,6 +267,11 @@ export class TextSession implements MemoryClient, Requester {
     }
     this.#error(reason.charAt(0).toUpperCase() + reason.slice(1), 'TOO_MUCH_INPUT')
     this.end()
+  }
+
+  measureOutput(): number {
+    this.#reportMemory()
+    return sentBytes(this.#socket)
   }
 
   holdInput(held: boolean): void {
@@ -329,9 +341,14 @@ export class TextSession implements MemoryClient, Requester {
    * responses: a client that writes before it reads would then wait forever.
    */
   #updateReading(): void {
-    const behind = (this.#commandInProgress || this.#yielded) && !this.#throttled
+    const behind = (this.#commandInProgress || this.#yielded) && !this.#throttled && !this.#waitsForClient
     if ((this.#inputHeld || behind) && this.#state === 'open') this.#socket.pause()
     else this.#socket.resume()
+  }
+
+  /** The room that a command waits for may be that of this client's own output. */
+  get #waitsForClient(): boolean {
+    return this.#room.isWaiting && this.#socket.writableLength > 0
   }
 
   #execute(): void {
@@ -523,6 +540,10 @@ export class TextSession implements MemoryClient, Requester {
     this.#operation.timing = null
     this.#sinceMs = this.#activeMs = now
     this.#commandInProgress = false
+    if (this.#room.isTaken) {
+      this.#flush()
+      this.#room.release()
+    }
     this.#work()
   }
 

@@ -227,8 +227,8 @@ test('the operation table knows which operations write, have two keys, and may b
     const adds = new Set<Op>([Op.Increment, Op.IncrementFloat, Op.Append, Op.WriteCollection]).has(code)
     const needsString = (adds && code !== Op.WriteCollection) || new Set<Op>([Op.SetRange, Op.BitField]).has(code)
     const stores = adds || new Set<Op>([Op.Set, Op.SetRange, Op.Copy, Op.BitField]).has(code)
-    const returnsEntry = /^(get|increment.*|bit-field|.*-collection)$/.test(name)
-    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, needsString, stores, returnsEntry })
+    const returnsValue = /^(get|lease|bit-field|.*-collection)$/.test(name)
+    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, needsString, stores, returnsValue })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
   for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code as Op), undefined)

@@ -44,7 +44,8 @@ const names = fc.string({ maxLength: 63 })
 const operations: fc.Arbitrary<Operation> = fc
   .record({
     code: fc.oneof(fc.constantFrom(...Object.values(Op)), u8),
-    flags: u16,
+    // The highest bit says that a limit follows.
+    flags: fc.nat(0x7fff),
     condition: fc.oneof(fc.constantFrom(...NAMING), u8),
     expiry: fc.constantFrom(...EXPIRIES),
     expiryMs: fc.oneof(
@@ -190,7 +191,7 @@ test('an operation is decoded as it was encoded', () => {
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Operation, slot, timeoutMs, sentMs, operations: [meaning(operation)] },
+        { kind: CallKind.Operation, slot, timeoutMs, sentMs, heardBytes: 0, operations: [meaning(operation)] },
       )
     }),
   )
@@ -205,7 +206,7 @@ test('a transaction is decoded as it was encoded, in the same order', () => {
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Transaction, slot, timeoutMs, sentMs, operations: list.map(meaning) },
+        { kind: CallKind.Transaction, slot, timeoutMs, sentMs, heardBytes: 0, operations: list.map(meaning) },
       )
     }),
   )

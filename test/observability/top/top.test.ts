@@ -24,7 +24,7 @@ function started(withTop = 3) {
   members.startAll()
   members.untilReady()
   const all = [...members.instances].slice(0, withTop).map(([self, { node, clock }]) => {
-    const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30, reserveBytes: 0 }, clock, SILENT)
+    const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30 }, clock, SILENT)
     const { calls, clusterInfo, store, samplers } = node
     const slowLog = new SlowLog()
     const refusals = new RefusalLog(clock)
@@ -122,7 +122,7 @@ test('memory by prefix is estimated at once and complete later, without replicas
 test('clients are grouped over all members, with the requests of closed connections', () => {
   const { members, all, report } = started()
   const open = (at: number, name: string, requests: number) =>
-    all[at]?.clients.open({ description: `resp ::1:500${at}`, name, requests, evict: () => {} })
+    all[at]?.clients.open({ description: `resp ::1:500${at}`, name, requests, evict: () => {}, measureOutput: () => 0 })
   open(0, 'web', 100)
   open(1, 'web', 100)
   open(2, 'web', 100)?.close()

@@ -45,6 +45,10 @@ class FakeClient implements MemoryClient {
     this.#log.push(this.description)
   }
 
+  measureOutput(): number {
+    return 0
+  }
+
   holdInput(held: boolean): void {
     this.held = held
   }
@@ -81,7 +85,7 @@ test('a connection over its own limit is closed, even if the total is below its 
     ...SILENT,
     warn: (fields: object, message: string) => lines.push(`${JSON.stringify(fields)} ${message}`),
   }
-  const memory = new ClientMemory({ connectionBytes: 50, totalBytes: 100, reserveBytes: 0 }, new SystemClock(), logger)
+  const memory = new ClientMemory({ connectionBytes: 50, totalBytes: 100 }, new SystemClock(), logger)
   const evicted: string[] = []
   const { account } = new FakeClient('resp 10.0.0.7:1', memory, evicted)
   account.update(20, 30)
@@ -279,7 +283,8 @@ test('RESP: an evicted connection frees its subscriptions before the next connec
   // A connection that waits gets no error before it is closed.
   socket.write(`HELLO 3\r\nSUBSCRIBE ${names.join(' ')}\r\nBLPOP list 0\r\n`)
   await until(() => server.stats().commandsTotal['blpop'] === 1, 'the commands')
-  for (let i = 0; memory.evictedTotal === 0; i++) memory.open({ description: `${i}`, evict() {} }).update(0, 100_000)
+  for (let i = 0; memory.evictedTotal === 0; i++)
+    memory.open({ description: `${i}`, evict() {}, measureOutput: () => 0 }).update(0, 100_000)
   await new Promise((resolve) => process.nextTick(resolve))
   assert.is(server.stats().subscribers, 0)
   socket.destroy()
@@ -373,27 +378,6 @@ test('gRPC: connections with incomplete messages are closed', async () => {
   assert.ok(sessions.some(({ destroyed }) => !destroyed))
   for (const session of sessions) session.destroy()
   await until(() => memory.inputBytes === 0, 'all is given back')
-})
-
-test('responses may exceed both limits by one reserve, which the newest large response gets', () => {
-  const memory = clientMemory({ connectionBytes: 100, totalBytes: 100, reserveBytes: 200 })
-  const evicted: string[] = []
-  const open = (name: string): ClientAccount => new FakeClient(name, memory, evicted).account
-  const respond = (account: ClientAccount, bytes: number): void => account.update(0, bytes, 0, bytes)
-  const [first, second, third, small] = [open('first'), open('second'), open('third'), open('small')]
-  respond(first, 200)
-  respond(small, 90)
-  assert.equal([evicted, memory.outputBytes], [[], 290])
-  respond(second, 150)
-  assert.equal([evicted, memory.outputBytes], [['first'], 240])
-  open('sender').update(95, 1, 0, 1)
-  open('subscriber').update(0, 101)
-  assert.equal(evicted.splice(0), ['first', 'sender', 'subscriber'])
-  respond(second, 0)
-  respond(third, 20)
-  assert.equal(evicted, [], 'the free reserve goes to the largest response')
-  respond(third, 301)
-  assert.equal([evicted, memory.outputBytes], [['third'], 90])
 })
 
 test.run()

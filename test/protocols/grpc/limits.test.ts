@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clientMemory } from '../../support/client-memory.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
 import { steady, until } from '../../support/until.ts'
 import type { Failure } from './grpc-client.ts'
 import { CACHE, type Running, withServer } from './running.ts'
@@ -104,21 +105,30 @@ test('an unread page of a search does not delay other calls of the connection', 
     session.destroy()
   }))
 
-test('if all clients together leave too much unread, the largest connection is closed', () => {
-  const memory = clientMemory({ totalBytes: 5 * MIB })
-  return withServer({ clientMemory: memory }, async ({ cache, client, port }) => {
-    cache.put('k', Buffer.alloc(MIB, 'x'))
-    const sessions: ClientHttp2Session[] = []
-    for (let i = 0; i < 9; i++) {
-      const session = await open(port)
-      sessions.push(session)
-      begin(session, `/${CACHE}/Get`).end(GET_K)
+test('while a call waits for room, a client that reads nothing is closed, and a slow one stays', () => {
+  const clock = new FakeClock()
+  const memory = clientMemory({ totalBytes: 5 * MIB }, clock)
+  return withServer({ clientMemory: memory }, async ({ cache, port }) => {
+    cache.put('k', Buffer.alloc(2 * MIB, 'x'))
+    const sessions = [await open(port), await open(port), await open(port)]
+    const calls: ClientHttp2Stream[] = []
+    for (const session of sessions) {
+      calls.push(begin(session, `/${CACHE}/Get`).end(GET_K))
+      await until(() => cache.executed + memory.rooms.length === calls.length)
     }
-    await until(
-      () => memory.evictedTotal >= 4 && sessions.filter(({ destroyed }) => destroyed).length === memory.evictedTotal,
-    )
-    assert.ok(memory.outputBytes <= 5 * MIB)
-    assert.is((await client.call<{ value: Buffer }>('Get', { key })).value.length, MIB)
+    for (let second = 0; second < 6; second++) {
+      let readBytes = 0
+      await until(() => {
+        readBytes += calls[0]?.read()?.length ?? 0
+        return readBytes > 200_000
+      })
+      clock.advance(1000)
+    }
+    await until(() => {
+      clock.advance(1)
+      return cache.executed === 3 && sessions[1]?.destroyed === true
+    })
+    assert.is(memory.evictedTotal, 1)
     for (const session of sessions) session.destroy()
   })
 })
@@ -153,7 +163,7 @@ test('100 large writes at once are slowed down', () => {
 })
 
 test('100 large responses at once are slowed down, whether the client reads them or not', () => {
-  const memory = clientMemory({ connectionBytes: 32 * MIB })
+  const memory = clientMemory({ totalBytes: 9 * MIB })
   return withServer({ clientMemory: memory }, async ({ cache, port }) => {
     cache.put('k', Buffer.alloc(MIB, 'x'))
     cache.later = true
@@ -167,21 +177,21 @@ test('100 large responses at once are slowed down, whether the client reads them
     assert.ok(memory.outputBytes < 10 * MIB)
     const sizes = await Promise.all(calls.map(async (call) => (await buffer(call)).length))
     for (const size of sizes) assert.is(Math.floor(size / MIB), 1)
-    assert.ok(cache.executed < 2 * CALLS, 'a read is repeated at most once')
     await until(() => memory.inputBytes + memory.outputBytes === 0)
     session.destroy()
   })
 })
 
-test('100 unread pages of searches close the connection', () => {
-  const memory = clientMemory({ connectionBytes: 32 * MIB })
+test('100 unread pages of searches wait for room', () => {
+  const memory = clientMemory({ totalBytes: 9 * MIB })
   return withServer({ clientMemory: memory }, async ({ cache, port }) => {
     cache.put('k', Buffer.alloc(MIB, 'x'))
     const session = await open(port)
     // values: true
     for (let i = 0; i < CALLS; i++) begin(session, `/${CACHE}/Search`).end(message(Buffer.from([0x28, 1])))
-    await until(() => session.destroyed)
-    assert.is(memory.evictedTotal, 1)
+    await until(() => memory.rooms.length > CALLS / 2)
+    assert.ok((await steady(() => memory.outputBytes)) < 12 * MIB)
+    session.destroy()
   })
 })
 

@@ -194,7 +194,7 @@ test('a client that sends and never reads is closed at the memory limit', async 
   await until(() => socket.destroyed, 'closed')
   clearInterval(sending)
   assert.is(memory.evictedTotal, 1)
-  assert.ok(most <= 1024 * 1024)
+  assert.ok(most <= 2 * 1024 * 1024, 'the limit, and responses that have had room')
   assert.is((await call(port, '/live')).status, 200)
 })
 
@@ -267,7 +267,7 @@ test('a value that grows beyond the limits of client memory by its escapes is se
   const bytes = 2 * 1024 * 1024
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: bytes })
   cache.put('k', '\x01'.repeat(bytes))
-  const memory = clientMemory({ connectionBytes: 3 * bytes, totalBytes: 3 * bytes, reserveBytes: 6 * bytes })
+  const memory = clientMemory({ connectionBytes: 3 * bytes, totalBytes: 3 * bytes })
   const { port } = await start({ cache, clientMemory: memory })
   const response = await fetch(`http://127.0.0.1:${port}/get/k`)
   assert.ok((await response.text()).length > 6 * bytes)

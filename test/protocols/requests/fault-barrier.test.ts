@@ -77,7 +77,7 @@ function faultyCache(fault: Error, isLate: boolean, escaped: unknown[]): Cache {
     {
       get: (_, name) => {
         // Promises and the loops over several operations read these, and cannot fail otherwise.
-        if (name !== 'then' && name !== 'written') throw fault
+        if (name !== 'then' && name !== 'written' && name !== 'length') throw fault
       },
     },
   )

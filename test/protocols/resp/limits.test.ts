@@ -24,7 +24,7 @@ class RecordingClock extends SteppedClock {
 
 const MIB = 1024 * 1024
 const TOO_LARGE = '-ERR the reply would be over outputBufferLimitBytes (1048576)\r\n'
-const LEFT_OUT = '-ERR the command was executed, but the reply would be over the limit of 1048576 bytes\r\n'
+const NO_ROOM = '-ERR The response would be over its limit, so the request was not executed.\r\n'
 
 function bulk(value: string): string {
   return `$${value.length}\r\n${value}\r\n`
@@ -91,7 +91,7 @@ test('input is paused for a client that does not read, and it gets all replies i
 })
 
 test('a subscriber that does not read is cut off at the limit, and others are not', async () => {
-  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024, reserveBytes: 64 * MIB }) })
+  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
   const slow = await server.client()
   const fast = await server.client()
   const publisher = await server.client()
@@ -110,10 +110,10 @@ test('a subscriber that does not read is cut off at the limit, and others are no
 const ITEM = 'v'.repeat(MIB / 2)
 
 /** A client of a server whose list `l` has 12 MiB, which is more than sockets and limits hold. */
-async function withLargeList(reserveBytes: number): Promise<Client> {
+async function withLargeList(): Promise<Client> {
   const server = await start({
     cache: localCache({ maxMemoryBytes: 128 * MIB }).cache,
-    clientMemory: clientMemory({ connectionBytes: 2 * MIB, totalBytes: 2 * MIB, reserveBytes }),
+    clientMemory: clientMemory({ connectionBytes: 2 * MIB, totalBytes: 2 * MIB }),
   })
   const client = await server.client()
   for (let length = 1; length <= 24; length++) {
@@ -124,13 +124,13 @@ async function withLargeList(reserveBytes: number): Promise<Client> {
 }
 
 test('a client that reads gets all items of a pop that is larger than the limits of client memory', async () => {
-  const client = await withLargeList(16 * MIB)
+  const client = await withLargeList()
   await client.ask('LPOP l 100\nEXISTS l', `*24\r\n${bulk(ITEM).repeat(24)}:0\r\n`)
 })
 
 test('LMPOP, a script and EXEC return replies that are larger than the output limit', async () => {
   const items = `*24\r\n${bulk(ITEM).repeat(24)}`
-  const client = await withLargeList(16 * MIB)
+  const client = await withLargeList()
   await client.ask('COPY l a\nCOPY l b', ':1\r\n:1\r\n')
   await client.ask('LMPOP 1 a LEFT COUNT 100', `*2\r\n${bulk('a')}${items}`)
   await client.ask(`EVAL "return redis.call('LPOP', KEYS[1], 6)" 1 b`, `*6\r\n${bulk(ITEM).repeat(6)}`)
@@ -149,46 +149,24 @@ test('one command whose reply alone would be over the limit is answered with an 
   assert.is(server.resp.stats().evictedTotal, 0)
 })
 
-test('EXEC answers what fits, and an error for each value that does not', async () => {
-  const server = await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }) })
-  const client = await server.client()
-  const value = 'v'.repeat(400_000)
-  client.send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n${value}\r\n`)
-  await client.expect('+OK\r\n')
-  await client.ask(
-    `MULTI\nGET k\nGET k\nGET k\nMGET a k\nSET a 1\nGET a\nEXEC\nGET a`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n${bulk(value).repeat(2)}${LEFT_OUT.repeat(2)}+OK\r\n$1\r\n1\r\n$1\r\n1\r\n`,
-  )
-  // SINTER needs all results together.
-  await client.ask(
-    `MULTI\nSINTER s\nGET k\nGET k\nGET k\nSET a 2\nEXEC\nGET a`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n*0\r\n${bulk(value).repeat(2)}${LEFT_OUT}+OK\r\n$1\r\n2\r\n`,
-  )
-})
-
-test('commands in EXEC that are not cache operations share its limit', async () => {
-  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
-  const client = await server.client()
-  client.send('COMMAND\r\nECHO end\r\n')
-  const commands = (await client.readTo('$3\r\nend\r\n')).slice(0, -'$3\r\nend\r\n'.length)
-  const fitting = Math.floor((256 * 1024 - 21 * 128) / commands.length)
-  assert.ok(fitting > 1 && fitting < 19)
-  await client.ask(
-    `MULTI\n${'COMMAND\n'.repeat(20)}PING\nEXEC\nPING`,
-    `+OK\r\n${'+QUEUED\r\n'.repeat(21)}*21\r\n${commands.repeat(fitting)}${LEFT_OUT.replace('1048576', '262144').repeat(20 - fitting)}+PONG\r\n+PONG\r\n`,
-  )
-})
-
-test('a reply that grows over the limit is an error, and the connection stays open', async () => {
-  const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
-  const client = await server.client()
-  const name = 'n'.repeat(1000)
-  await client.ask(`MSET${Array.from({ length: 60 }, (_, i) => ` ${name}${i} v`).join('')}`, '+OK\r\n')
-  for (let from = 60; from < 300; from += 60) {
-    await client.ask(`MSET${Array.from({ length: 60 }, (_, i) => ` ${name}${from + i} v`).join('')}`, '+OK\r\n')
+test('a pop whose items do not fit into the replies of EXEC fails, and they stay', async () => {
+  const client = await withLargeList()
+  // SINTER makes the transaction a function of its results.
+  for (const [first, reply] of [
+    ['GET s', '$-1'],
+    ['SINTER s', '*0'],
+  ]) {
+    client.send(`MULTI\r\n${first}\r\n${'LRANGE l 0 -1\r\n'.repeat(5)}LPOP l 24\r\nLLEN l\r\nEXEC\r\n`)
+    await client.expect(`+OK\r\n${'+QUEUED\r\n'.repeat(8)}*8\r\n${reply}\r\n`)
+    for (let i = 0; i < 5; i++) await client.expect(`*24\r\n${bulk(ITEM).repeat(24)}`)
+    await client.expect(`${NO_ROOM}:24\r\n`)
   }
-  await client.ask('KEYS *\nPING', `${LEFT_OUT.replace('1048576', '262144')}+PONG\r\n`)
-  assert.is(server.resp.stats().evictedTotal, 0)
+})
+
+test('a pop whose items do not fit into a script fails, and they stay', async () => {
+  const client = await withLargeList()
+  for (const keys of ['1', '0'])
+    await client.ask(`EVAL "return redis.pcall('LPOP', 'l', 24)" ${keys} l\nLLEN l`, `${NO_ROOM}:24\r\n`)
 })
 
 test('more keys than fit into the output limit are refused before memory is allocated', async () => {

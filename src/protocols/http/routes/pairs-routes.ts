@@ -237,8 +237,8 @@ function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer
   const suffix = exchange.parameter(SUFFIX) ?? NO_BYTES
   const after = exchange.parameter(cursor)
   const linkAfter = (key: Buffer): string => linkTo(exchange, cursor, key)
-  const scan = exchange.cache.scan({ prefix, suffix, after, values })
-  new ScanResponse(exchange, scan, { values, limit, linkAfter, maxBytes: outputBufferLimitBytes }).start()
+  const query = { prefix, suffix, after, values }
+  new ScanResponse(exchange, query, { values, limit, linkAfter, maxBytes: outputBufferLimitBytes }).start()
 }
 
 function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
@@ -247,8 +247,8 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
     exchange.header('location', '/console').sendNothing(302)
     return
   }
-  const scan = exchange.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true })
-  new ScanResponse(exchange, scan, {
+  const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
+  new ScanResponse(exchange, query, {
     values: true,
     limit: null,
     linkAfter: () => '',

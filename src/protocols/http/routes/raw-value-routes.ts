@@ -193,7 +193,7 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
     else sendEntry(cache, exchange, entry, preconditions)
   }
   leases.read(
-    { ...lease, database: exchange.cache.database, key, requester: exchange },
+    { ...lease, database: exchange.cache.database, key, requester: exchange, room: exchange.cache.room },
     exchange.barrier.around(respond),
   )
 }

@@ -14,7 +14,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import type { Scan } from '../../../cache/cache.ts'
+import type { Scan, ScanQuery } from '../../../cache/cache.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import type { CacheError } from '../../../model/errors.ts'
@@ -54,9 +54,9 @@ export class ScanResponse {
   #stream: ResponseStream | null = null
   #over = false
 
-  constructor(exchange: Exchange, scan: Scan, options: ScanResponseOptions) {
+  constructor(exchange: Exchange, query: ScanQuery, options: ScanResponseOptions) {
     this.#exchange = exchange
-    this.#scan = scan
+    this.#scan = exchange.cache.scan(query, () => this.#out.length)
     this.#options = options
     this.#chunkBytes = Math.min(CHUNK_BYTES, options.maxBytes)
     this.#gatheredBytes = Math.min(MAX_GATHERED_BYTES, options.maxBytes)

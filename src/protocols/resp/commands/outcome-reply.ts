@@ -50,10 +50,8 @@ export function replyTooLarge(limitBytes: number): string {
   return `ERR the reply would be over outputBufferLimitBytes (${limitBytes})`
 }
 
-/** Replaces the reply of a command that may have written. */
-export function replyLeftOut(limitBytes: number): string {
-  return `ERR the command was executed, but the reply would be over the limit of ${limitBytes} bytes`
-}
+/** For a command of a transaction whose earlier replies have used up the limit. */
+export const NO_ROOM_FOR_REPLY: string = failureText('RESPONSE_TOO_LARGE', Op.Get)
 
 /**
  * Returns the error reply for an operation that the cache refused, with the text of Redis where

@@ -9,17 +9,19 @@
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { AckMode, Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '../../../cache/operation.ts'
+import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
 import { slotOf } from '../../../model/slot.ts'
 import { DATABASES, storedKey } from '../../../model/stored-key.ts'
+import { MAX_MEMORY_BYTES } from '../../../scripting/index.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, replyLeftOut, writeCacheError } from '../commands/outcome-reply.ts'
+import { errorText, NO_ROOM_FOR_REPLY, writeCacheError } from '../commands/outcome-reply.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -30,6 +32,10 @@ import { CommandReply } from './command-reply.ts'
 export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
 const FAILED = 2
+/** Each command has this much of the limit for all replies, which is enough for an error. */
+const SHORT_REPLY_BYTES = 256
+/** A script begins only if this much is left. It cannot return more of what it has popped. */
+const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
 /** A command on keys. */
 export interface UnitCommand {
@@ -71,18 +77,16 @@ export type AtomicDone = Done<readonly Buffer[] | null>
 export class AtomicCommands {
   readonly #table: CommandTable
   readonly #logger: Logger
-  readonly #maxReplyBytes: number
 
-  /** `maxReplyBytes`: for all commands of a call together. */
-  constructor(table: CommandTable, logger: Logger, maxReplyBytes: number) {
+  constructor(table: CommandTable, logger: Logger) {
     this.#table = table
     this.#logger = logger
-    this.#maxReplyBytes = maxReplyBytes
   }
 
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
+    const { room } = session.control
     const keys = commands.flatMap(storedKeysOf)
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
@@ -100,12 +104,16 @@ export class AtomicCommands {
       ),
       ack: commands.some(mayWrite) ? session.ack : AckMode.Local,
       requester: session,
+      room,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
         const unit = { execute, database: session.database, spansSlots, effects }
         effects.length = 0
         result = this.#guarded(() => this.#execute(call, cache, unit))
+        // The replies may have to wait for a replica.
+        const bytes = typeof result === 'number' ? 0 : bytesOf(result)
+        if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
       },
       encode: () => encodeCall(call),
       onResult: (received) => {
@@ -145,14 +153,21 @@ export class AtomicCommands {
     for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
     const reply = new CommandReply(protocol)
     const time = { startedMs: null }
-    let bytes = 0
+    let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
     return commands.map(({ command, args, database, script }) => {
+      let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
-        return unit.execute(operation)
+        // Commands also read what they do not return.
+        if (operationRow(operation.code)?.writes)
+          operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
+        const outcome = unit.execute(operation)
+        hasWritten ||= outcome.written
+        return outcome
       }
       try {
-        if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
+        if (leftBytes < (script === undefined ? 0 : SCRIPT_REPLY_BYTES)) reply.writer.error(NO_ROOM_FOR_REPLY)
+        else if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
         else {
           const resolved = command ?? resolveCommand(this.#table.find(args), args)
           executeCommand(resolved, args, execute, reply.writer, cache.select(database))
@@ -160,12 +175,12 @@ export class AtomicCommands {
       } catch (error) {
         writeCacheError(reply.writer, error, this.#logger)
       }
-      let one = Buffer.from(reply.toBuffer())
-      if (bytes + one.length > this.#maxReplyBytes) {
-        reply.writer.error(replyLeftOut(this.#maxReplyBytes))
-        one = Buffer.from(reply.toBuffer())
+      let one = reply.toOwnBuffer()
+      if (one.length > SHORT_REPLY_BYTES + Math.max(0, leftBytes) && !hasWritten) {
+        reply.writer.error(NO_ROOM_FOR_REPLY)
+        one = reply.toOwnBuffer()
       }
-      bytes += one.length
+      leftBytes -= Math.max(0, one.length - SHORT_REPLY_BYTES)
       return one
     })
   }
@@ -174,6 +189,10 @@ export class AtomicCommands {
 /** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
 export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
   if (error?.row.touched !== 'no') for (const { run } of effects) run()
+}
+
+function bytesOf(replies: readonly Buffer[]): number {
+  return replies.reduce((sum, { length }) => sum + length, 0)
 }
 
 function mayWrite({ command, script }: UnitCommand): boolean {
@@ -295,7 +314,7 @@ function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
 
 function encodeResult(result: Result): Buffer {
   if (typeof result === 'number') return Buffer.of(result)
-  const writer = new ByteWriter(result.reduce((bytes, reply) => bytes + 4 + reply.length, 1)).u8(0)
+  const writer = new ByteWriter(1 + 4 * result.length + bytesOf(result)).u8(0)
   for (const reply of result) writer.block(reply)
   return writer.view()
 }

@@ -63,6 +63,7 @@ export class BlockedCommand {
         // The attempt must end, because the other clients of its keys wait for it.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
+          session.control.room?.release()
           const part = parts.shift()
           if (part === undefined || session.gone) {
             resolve(part === undefined ? found : 'unfit')

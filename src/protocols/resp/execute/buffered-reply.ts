@@ -13,19 +13,14 @@ export class BufferedReply implements ReplySink {
   #reply: ReplyWriter | null = null
   readonly #chunks: Buffer[] = []
   #bytes = 0
-  #limitBytes = Number.POSITIVE_INFINITY
 
   constructor(errors: ErrorCounter | null = null, slabBytes: number = SLAB_BYTES) {
     this.errors = errors
     this.#slabBytes = slabBytes
   }
 
-  /**
-   * Starts a reply. If `bytes` exceeds `limitBytes`, the reply is discarded and the caller writes
-   * an error instead. The default is no limit.
-   */
-  open(protocol: Protocol, limitBytes: number = Number.POSITIVE_INFINITY): this {
-    this.#limitBytes = limitBytes
+  /** Starts a reply. */
+  open(protocol: Protocol): this {
     this.reply.protocol = protocol
     return this
   }
@@ -41,10 +36,6 @@ export class BufferedReply implements ReplySink {
 
   take(buffer: Buffer, end: number): boolean {
     this.#bytes += end
-    if (this.#bytes > this.#limitBytes) {
-      this.#chunks.length = 0
-      return true
-    }
     this.#chunks.push(buffer.subarray(0, end))
     return false
   }

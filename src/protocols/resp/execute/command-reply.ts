@@ -23,6 +23,11 @@ export class CommandReply implements ReplySink {
     return true
   }
 
+  /** Removes the reply and returns it. It stays valid. */
+  toOwnBuffer(): Buffer {
+    return this.#chunks.length === 0 ? Buffer.from(this.toBuffer()) : this.toBuffer()
+  }
+
   /** Removes the reply and returns it. It is valid until the next command. */
   toBuffer(): Buffer {
     const last = this.writer.withdraw()

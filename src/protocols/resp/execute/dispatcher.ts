@@ -26,7 +26,7 @@ import type {
 } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, outcomeBytes, replyLeftOut, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
 import { denialOf } from '../commands/permissions.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
@@ -62,7 +62,7 @@ export interface DispatcherContext extends PipelineContext {
   readonly maxTransactionBytes: number
   /** Limit for the keys and values of a command such as MGET: the output limit of a connection. */
   readonly maxManyBytes: number
-  /** Limit for a reply that is collected before it is sent. A whole collection fits. */
+  /** A transaction executes no further command when its replies have this size. */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands
   /** For commands that wait for changes of their keys. */
@@ -173,11 +173,6 @@ export class Dispatcher {
   /** Bytes of queued commands and of the arguments of a command in progress. */
   get heldBytes(): number {
     return (this.#queue?.bytes ?? 0) + (this.#deferred === null ? 0 : this.#deferredBytes)
-  }
-
-  /** Bytes of replies that wait for earlier ones. */
-  get heldReplyBytes(): number {
-    return this.#pipeline.heldBytes
   }
 
   /** Releases the input that was executed last. */
@@ -466,12 +461,13 @@ export class Dispatcher {
     try {
       this.#run(command, args, silent)
     } finally {
-      if (this.#deferred === null) this.#traceEnd()
+      if (this.#deferred === null) this.#replied()
     }
   }
 
   /** The reply was written. */
-  #traceEnd(): void {
+  #replied(): void {
+    this.#output.replied(this.#output.room)
     if (this.#read !== null) this.#session.tracking?.end(this.#read)
     this.#read = null
     const command = this.#command
@@ -553,7 +549,7 @@ export class Dispatcher {
       if (this.#closed) return
       try {
         const reply = later === null ? this.#writerFor(silent) : later.reply
-        if (error === null && held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
+        if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
         else if (error === null) action.writeReply(reply, outcomes, args, batched)
         else reply.error(errorText(error, operation, partly))
         later?.finish()
@@ -617,8 +613,7 @@ export class Dispatcher {
    * so that those of this command stay valid.
    */
   #later(silent: boolean, args: Arguments): DeferredReply {
-    const { maxReplyBytes } = this.#context
-    const collector = new BufferedReply(this.#session).open(this.#session.protocol, maxReplyBytes)
+    const collector = new BufferedReply(this.#session).open(this.#session.protocol)
     const later: DeferredReply = {
       args,
       reply: silent ? this.#context.nowhere : collector.reply,
@@ -626,9 +621,8 @@ export class Dispatcher {
         // A command that failed after `later` already has its reply.
         if (this.#closed || this.#deferred !== later) return
         this.#deferred = null
-        if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyLeftOut(maxReplyBytes))
-        else collector.moveTo(this.#output.reply())
-        this.#traceEnd()
+        collector.moveTo(this.#output.reply())
+        this.#replied()
         this.refresh()
         this.#output.proceed()
       },

@@ -11,6 +11,7 @@ import type { CacheError, Done } from '../../../model/errors.ts'
 import { clientKey, PREFIX_BYTES } from '../../../model/stored-key.ts'
 import { Timing } from '../../../model/timing.ts'
 import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
+import type { Room } from '../../connections/room-queue.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import type { TrackedRead } from '../session/tracked-client.ts'
 import { Arguments } from '../wire/arguments.ts'
@@ -41,6 +42,8 @@ export class InFlightRequest {
   silent = false
   slot = 0
   startedMs = 0
+  /** From its owner, while it is running or in the list. */
+  room: Room | null = null
   /** A reply that waits for earlier ones. */
   readonly held: BufferedReply
   isHeld = false
@@ -74,6 +77,7 @@ export class InFlightRequest {
     this.operation.key = NO_BYTES
     this.operation.value = NO_BYTES
     this.operation.requester = null
+    this.operation.room = null
     this.args = NO_ARGUMENTS
   }
 }

@@ -5,7 +5,7 @@
  * For a key of this member, the reply is written to the client's buffer within the call, without an
  * allocation. A request to another member is appended to a list, and later replies wait behind it.
  * If an operation on the same slot is in progress, the next one starts only if the cache keeps
- * their order.
+ * their order. While the memory of all clients is used up, one operation runs at a time.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import {
@@ -21,6 +21,8 @@ import type { Logger } from '../../../lib/logger.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { NO_VALUE } from '../../../model/request-batch.ts'
 import { clientKey } from '../../../model/stored-key.ts'
+import type { ClientAccount } from '../../connections/client-memory.ts'
+import type { Room } from '../../connections/room-queue.ts'
 import type { OneOperation } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
@@ -46,6 +48,11 @@ export interface Output {
   reply(): ReplyWriter
   /** Source of the arguments. To keep them, call `own` and replace `args` by another object. */
   readonly source: { args: Arguments; own(): void }
+  readonly account: ClientAccount
+  /** For the command in progress, other than a single operation. */
+  readonly room: Room
+  /** The reply was written with `reply`, so it no longer needs its room. */
+  replied(room: Room): void
   /** Retries a command that had to wait. */
   proceed(): void
 }
@@ -75,8 +82,8 @@ export class Pipeline implements RequestOwner {
    * the number is not 0.
    */
   #slotCounts: Uint8Array | null = null
-  /** Bytes of replies that wait for earlier ones. */
-  #heldReplyBytes = 0
+  /** Unused rooms. */
+  readonly #rooms: Room[] = []
   #closed = false
 
   constructor(session: Session, output: Output, context: PipelineContext) {
@@ -104,11 +111,6 @@ export class Pipeline implements RequestOwner {
   /** Bytes of the last reply if it waits for earlier ones, else 0. */
   get lastBytes(): number {
     return this.#tail?.isHeld === true ? this.#tail.held.bytes : 0
-  }
-
-  /** Bytes of all replies that wait for earlier ones. */
-  get heldBytes(): number {
-    return this.#heldReplyBytes
   }
 
   /** Releases the input that was executed last. */
@@ -163,6 +165,9 @@ export class Pipeline implements RequestOwner {
     // `keepsOrder` depends on the acknowledgement that this sets.
     adaptTo(this.#session, operation, command.writes, this.#cache)
     if (this.#head !== null && !this.#mayBegin(request)) return false
+    const room = this.#rooms.pop() ?? this.#output.account.newRoom()
+    room.isBehind = this.#head !== null
+    request.room = operation.room = room
     request.state = 'running'
     request.command = command
     request.args = args
@@ -186,7 +191,7 @@ export class Pipeline implements RequestOwner {
       if (request.isHeld) {
         this.#chain(request)
         if (request === this.#head) this.#advance()
-      } else this.#endRead(request)
+      } else this.#replied(request)
       return true
     }
     request.state = 'late'
@@ -209,6 +214,7 @@ export class Pipeline implements RequestOwner {
 
   #mayBegin(next: InFlightRequest): boolean {
     const { operation } = next
+    if (!this.#output.account.hasRoom || this.#head?.room?.isWaiting === true) return false
     // An operation on two keys runs alone, because only the slots of first keys are counted.
     if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
       return false
@@ -272,7 +278,7 @@ export class Pipeline implements RequestOwner {
       const held = request.held.open(this.#session.protocol)
       this.#writeReply(request, request.silent ? this.#context.nowhere : held.reply, result)
       request.isHeld = true
-      this.#heldReplyBytes += held.bytes
+      request.room?.collected(held.bytes)
     }
     if (!late) return
     if (request === this.#head) this.#advance()
@@ -290,7 +296,11 @@ export class Pipeline implements RequestOwner {
   }
 
   /** The reply of the request was written. */
-  #endRead(request: InFlightRequest): void {
+  #replied(request: InFlightRequest): void {
+    const room = request.room as Room
+    request.room = null
+    this.#output.replied(room)
+    this.#rooms.push(room)
     if (request.read !== null) this.#session.tracking?.end(request.read)
     request.read = null
   }
@@ -300,11 +310,10 @@ export class Pipeline implements RequestOwner {
     let request = this.#head
     while (request !== null && request.state === 'finished') {
       if (request.isHeld) {
-        this.#heldReplyBytes -= request.held.bytes
         request.held.moveTo(this.#output.reply())
         request.isHeld = false
       }
-      this.#endRead(request)
+      this.#replied(request)
       this.#head = request.next
       request.next = null
       if (this.#spare === null) this.#spare = request
@@ -312,6 +321,7 @@ export class Pipeline implements RequestOwner {
       request = this.#head
     }
     if (request === null) this.#tail = null
+    else (request.room as Room).isBehind = false
   }
 }
 
@@ -324,6 +334,7 @@ export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedComm
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
   operation.timing = session.timing
+  operation.setRoom(session.control.room)
   if (session.noTouch && operation.code === Op.Get) operation.flags |= Flag.NoTouch
   if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
   if (session.tracking !== null) operation.origin = session.tracking.origin

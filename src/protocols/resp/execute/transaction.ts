@@ -9,11 +9,12 @@
  * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
  * their reply is due, so after the unit. Only the few that `divides` names end a unit.
  *
- * Values that would make the reply larger than `maxReplyBytes` are left out: an error takes their
- * place.
+ * No reply is dropped. A command whose reply would be over the limit for all replies fails instead,
+ * and changes nothing.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
+import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
@@ -23,7 +24,7 @@ import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-opera
 import type { SavedOutcome, SessionCommand } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { CROSS_SLOT, errorText, outcomeBytes, replyLeftOut } from '../commands/outcome-reply.ts'
+import { CROSS_SLOT, errorText, NO_ROOM_FOR_REPLY, outcomeBytes } from '../commands/outcome-reply.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -87,16 +88,13 @@ export interface TransactionOptions {
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
   readonly done: () => void
-  /** Limit for all replies together. */
+  /** No further command is executed when the replies have this size. */
   readonly maxReplyBytes: number
   /** The queue is that of EXEC, not a command of a script. */
   readonly isExec: boolean
   /** The client is no more: nobody waits for an end. */
   readonly gone: () => boolean
 }
-
-/** What a reply without a value may take, which each has a right to. */
-const SMALL_REPLY_BYTES = 128
 
 /** Commands without keys on which the following commands depend. */
 const PREPARING: ReadonlySet<string> = new Set(['auth', 'hello', 'client|ack', 'script|load', 'debug'])
@@ -106,8 +104,6 @@ export class TransactionRun {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #turn: TimeSlice
-  /** Room for values, in addition to the small reply that every command may have. */
-  readonly #maxHeldBytes: number
   /** The next command to answer, and the end of those that were collected for units. */
   #at = 0
   #end = 0
@@ -126,7 +122,6 @@ export class TransactionRun {
     this.#reply = options.reply
     this.#unit = { members: [], database: options.session.database }
     this.#turn = new TimeSlice(options.clock)
-    this.#maxHeldBytes = Math.max(0, options.maxReplyBytes - options.queue.length * SMALL_REPLY_BYTES)
   }
 
   get #cache(): Cache {
@@ -261,26 +256,29 @@ export class TransactionRun {
   #keepReply({ index, script }: Member, error: CacheError | null, bytes: Buffer): void {
     const reply = this.#reply
     if (error !== null) this.#replies.set(index, () => reply.error(errorText(error, Op.Get)))
-    else if (bytes.length > SMALL_REPLY_BYTES && this.#held + bytes.length > this.#maxHeldBytes)
-      this.#replies.set(index, () => reply.error(replyLeftOut(this.#options.maxReplyBytes)))
     else {
-      this.#held += bytes.length
+      this.#hold(bytes.length)
       this.#replies.set(index, () => reply.encoded(bytes, script !== undefined))
     }
   }
 
+  #hold(bytes: number): void {
+    this.#held += bytes
+    if (this.#held > SMALL_RESULT_BYTES) this.#options.session.control.room?.collected(this.#held)
+  }
+
   #direct(queued: Queued, next: Next): void {
+    if (this.#held > this.#options.maxReplyBytes) {
+      this.#reply.error(NO_ROOM_FOR_REPLY)
+      next(true)
+      return
+    }
     this.#options.count(queued.command)
-    const roomBytes = Math.max(SMALL_REPLY_BYTES, this.#maxHeldBytes - this.#held)
-    const part = new BufferedReply(this.#reply.errors).open(this.#reply.protocol, roomBytes)
+    const part = new BufferedReply(this.#reply.errors).open(this.#reply.protocol)
     this.#options.runDirect(queued, part.reply, () => {
       this.#reply.protocol = part.reply.protocol
-      if (part.bytes > roomBytes) {
-        this.#reply.error(replyLeftOut(this.#options.maxReplyBytes))
-      } else {
-        this.#held += part.bytes
-        part.moveTo(this.#reply)
-      }
+      this.#hold(part.bytes)
+      part.moveTo(this.#reply)
       next(true)
     })
   }
@@ -294,15 +292,9 @@ export class TransactionRun {
     for (let i = required; i < operations.length; i++) this.#options.adapt(operations[i] as Operation)
     for (let i = 0; i < required; i++) (operations[i] as Operation).skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    const lost = new Set<number>()
     const save = (index: number, outcome: Outcome): void => {
-      const bytes = outcomeBytes(outcome)
-      if (index >= required && outcome.entry !== null && this.#held + bytes > this.#maxHeldBytes) {
-        lost.add(index)
-        return
-      }
       outcomes[index] = copyOutcome(outcome)
-      this.#held += bytes
+      this.#hold(outcomeBytes(outcome))
     }
     const finish = (errors: readonly (CacheError | null)[]): void => {
       if (first && outcomes.slice(0, required).some((outcome) => outcome?.requirementMet === false)) {
@@ -311,7 +303,7 @@ export class TransactionRun {
         return
       }
       for (const part of parts)
-        this.#replies.set(part.member.index, () => this.#writeReply(part, operations, outcomes, lost, errors))
+        this.#replies.set(part.member.index, () => this.#writeReply(part, operations, outcomes, errors))
       this.#executed(next)
     }
     const executed = (error: CacheError | null): void => {
@@ -337,7 +329,6 @@ export class TransactionRun {
     part: Part,
     operations: readonly Operation[],
     outcomes: readonly (SavedOutcome | null)[],
-    lost: ReadonlySet<number>,
     errors: readonly (CacheError | null)[],
   ): void {
     const { member, from, to, refused } = part
@@ -348,8 +339,6 @@ export class TransactionRun {
     } else if (error !== null) {
       const partly = outcomes.slice(from, to).some((outcome) => outcome?.written)
       this.#reply.error(errorText(error, operations[from]?.code ?? Op.Get, partly))
-    } else if (lost.size > 0 && isAnyOf(lost, from, to)) {
-      this.#reply.error(replyLeftOut(this.#options.maxReplyBytes))
     } else if (action.kind === 'many') {
       action.writeReply(this.#reply, outcomes.slice(from, to), member.args)
     } else if (action.kind === 'one') {
@@ -362,11 +351,6 @@ export class TransactionRun {
       }
     }
   }
-}
-
-function isAnyOf(indices: ReadonlySet<number>, from: number, to: number): boolean {
-  for (let i = from; i < to; i++) if (indices.has(i)) return true
-  return false
 }
 
 function isOnOneSlot(operations: readonly Operation[], { database }: Cache): boolean {

@@ -7,11 +7,14 @@
  * script is an atomic request at the primary, on any key.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { AckMode, Op, type Operation, type Requester } from '../../../cache/operation.ts'
+import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
+import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../../cache/response-room.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { isSharded, slotIn } from '../../../model/slot.ts'
 import {
+  MEMORY_PER_REPLY_BYTE,
+  MIN_MEMORY_BYTES,
   type Protocol,
   parseScript,
   type Script,
@@ -83,6 +86,11 @@ interface Context {
 class ScriptWriter implements Requester {
   readonly syncsLater = true
   hasWritten = false
+  /**
+   * Memory for the large replies to its writes. It counts as room of the client, so that other
+   * scripts cannot end this one after a pop.
+   */
+  ownBytes = 0
   readonly #session: Session
 
   constructor(session: Session) {
@@ -91,6 +99,10 @@ class ScriptWriter implements Requester {
 
   get gone(): boolean {
     return this.#session.gone
+  }
+
+  replied(bytes: number): void {
+    if (bytes > SMALL_RESULT_BYTES) this.ownBytes += bytes * MEMORY_PER_REPLY_BYTE
   }
 
   adopt(operation: Operation): void {
@@ -230,13 +242,24 @@ export class ScriptRunner implements Scripts {
         session.cache.cluster.sync((error) => done(error === null ? reply : errorText(error, Op.Get)))
       else done(reply)
     }
-    this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
+    const start = (): void =>
+      void this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
+    const { room } = session.control
+    if (room === null) start()
+    else
+      room.wait(UNKNOWN_BYTES, (error) => {
+        // The script may run for minutes, and its commands ask for room themselves.
+        room.release()
+        if (error === null) start()
+        else done(errorText(error, Op.Get))
+      })
   }
 
   #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer | string) => void): void {
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
     const { database } = session
+    const { room } = session.control
     const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
     session.cache.atomically({
       // Any key leads to the slot of a database that is not sharded.
@@ -244,11 +267,14 @@ export class ScriptRunner implements Scripts {
       stores: !script.readOnly,
       ack: script.readOnly ? AckMode.Local : session.ack,
       requester: session,
+      room,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
         effects.length = 0
         reply = script.run({ execute, database, spansSlots, time: { startedMs: null }, effects })
+        // The reply may have to wait for a replica.
+        if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
       },
       encode: script.encode,
       onResult: (result) => {
@@ -293,6 +319,7 @@ export class ScriptRunner implements Scripts {
       },
       countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
       gone: () => session.gone,
+      ownBytes: () => context.writer?.ownBytes ?? 0,
     }
   }
 
@@ -327,6 +354,8 @@ export class ScriptRunner implements Scripts {
       const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
       if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
         throw new ReplyError(NOT_LOCAL)
+      // A pop whose items do not fit into Lua would lose them.
+      if (operationRow(operation.code)?.writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
       return unit.execute(operation)
     }
     const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
@@ -446,7 +475,9 @@ export class ScriptRunner implements Scripts {
             adaptTo(session, operation, command.writes, cache)
             // The script may write what it has read.
             operation.maxStaleMs = 0
-            if (command.writes) scriptWriter?.adopt(operation)
+            if (!command.writes) return
+            scriptWriter?.adopt(operation)
+            operation.maxResultBytes = this.#options.engine.maxReplyBytes
           },
           gone: () => false,
           maxReplyBytes,
@@ -455,6 +486,9 @@ export class ScriptRunner implements Scripts {
           runDirect: () => {},
           done: () => {
             const bytes = reply.toBuffer()
+            if (command.writes) scriptWriter?.replied(bytes.length)
+            // The limit for one response must leave room for the next command.
+            session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
         }).run()

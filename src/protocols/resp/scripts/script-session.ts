@@ -8,6 +8,7 @@ import { type RespServerState, Session, type SessionControl } from '../session/s
 const nothing = (): void => {}
 
 const NO_CONNECTION: SessionControl = {
+  room: null,
   multi: nothing,
   exec: nothing,
   discard: nothing,

@@ -8,6 +8,7 @@
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import type { AckMode, Requester } from '../../../cache/operation.ts'
+import type { ResponseRoom } from '../../../cache/response-room.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../model/timing.ts'
 import type { RunTime } from '../../../scripting/index.ts'
@@ -44,6 +45,8 @@ export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
 
 /** Operations of the connection that commands use. */
 export interface SessionControl extends Receiver {
+  /** For the command in progress. The single operations of the pipeline have their own. */
+  readonly room: ResponseRoom | null
   /** Starts a transaction: the next commands are queued. */
   multi(): void
   /** Executes the queued commands and writes the reply of EXEC, now or later. */

@@ -45,6 +45,7 @@ export class Speaker {
       user: userWith('allkeys +@all'),
       clock: this.clock,
       server: { clock: this.clock, sessions: this.#sessions },
+      control: { room: null },
     } as unknown as Call['session']
     this.#sessions.set(1, this.#session)
   }

@@ -19,7 +19,7 @@ test('a command that only a later release knows gets an error', () => {
     .u32(2)
     .block(Buffer.from('NEWCOMMAND'))
     .block(Buffer.from('k'))
-  const commands = new AtomicCommands(new CommandTable(COMMANDS), SILENT, 2 ** 20)
+  const commands = new AtomicCommands(new CommandTable(COMMANDS), SILENT)
   const execute = (): never => assert.unreachable('it was executed') as never
   const result = commands.serve(new ByteReader(request.toBuffer()), {} as Cache, 0, execute, execute)
   assert.match(result.toString('latin1', 5), /^-ERR unknown command 'NEWCOMMAND'/)

@@ -37,18 +37,4 @@ test('a reused buffer has nothing of its previous reply, long or short', () => {
   assert.is(text(), expected)
 })
 
-test('nothing is kept beyond the limit, and the length shows it', () => {
-  const collector = new BufferedReply()
-  const { reply } = collector.open(2, 1000)
-  for (let i = 0; i < 10; i++) reply.bulk(Buffer.alloc(600))
-  reply.flush()
-  assert.ok(collector.bytes > 1000)
-  const { writer, text } = target()
-  collector.moveTo(writer)
-  assert.is(text(), '')
-  collector.open(3).reply.nil()
-  collector.moveTo(writer)
-  assert.is(text(), '_\r\n')
-})
-
 test.run()

@@ -21,6 +21,7 @@ import { type RespServerState, Session, type SessionControl } from '../../../../
 import { Arguments } from '../../../../src/protocols/resp/wire/arguments.ts'
 import { ReplyWriter } from '../../../../src/protocols/resp/wire/reply-writer.ts'
 import { accessWith } from '../../../support/access.ts'
+import { clientMemory } from '../../../support/client-memory.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { deleteOf, setOf } from '../../../support/operations.ts'
 import { elementsOf, endOfReply } from '../../../support/raw-resp.ts'
@@ -114,7 +115,10 @@ class Client {
   constructor(server: Server) {
     this.server = server
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
+    const account = clientMemory().open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 })
+    const room = account.newRoom()
     const control = {
+      room,
       ended: false,
       fail: (error: unknown) => {
         throw error
@@ -124,6 +128,9 @@ class Client {
     this.#dispatcher = server.connect(control, {
       reply: () => this.#reply(),
       source: this.#source,
+      account,
+      room,
+      replied: (one) => one.release(),
       proceed: () => this.#execute(),
     })
     this.#send(null, 'CLIENT', 'TRACKING', 'ON')

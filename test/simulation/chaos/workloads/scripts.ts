@@ -98,7 +98,7 @@ export class Scripts {
       engine: this.#engine,
       scripts,
       table: this.#table,
-      atomic: new AtomicCommands(this.#table, SILENT, 2 ** 20),
+      atomic: new AtomicCommands(this.#table, SILENT),
       logger: SILENT,
       session,
       maxReplyBytes: 2 ** 20,

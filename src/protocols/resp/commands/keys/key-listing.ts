@@ -12,6 +12,7 @@ import { type Bytes, ByteWriter } from '../../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Entry } from '../../../../model/entry.ts'
 import type { CacheError, Done } from '../../../../model/errors.ts'
+import { scanWithRoom } from '../../../requests/scan-with-room.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import type { Call } from '../command.ts'
 
@@ -54,7 +55,7 @@ class KeyList {
 
   write(reply: ReplyWriter): void {
     reply.array(this.#values ? this.count * 2 : this.count)
-    reply.raw(this.#bulks.toBuffer())
+    reply.raw(this.#bulks.view())
   }
 
   #bulk(bytes: Bytes, start: number, end: number): void {
@@ -108,8 +109,8 @@ export function listKeys(
 ): void {
   const { clock } = session
   const { sessions } = session.server
-  const scan = cache.scan(options.query)
   const keys = new KeyList(options.query.values)
+  const scan = scanWithRoom(cache, options.query, session.control.room, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
 
   function end(error: CacheError | null): void {

@@ -1,0 +1,320 @@
+/**
+ * Room queue: decides when a request may produce a large response (backpressure). The cache asks
+ * before it executes anything, see `cache/response-room.ts`.
+ *
+ * A request gets room if its response fits into the budget of all clients, and no earlier request
+ * waits for the budget. A response of unknown size fits if any of the budget is left.
+ *
+ * Some responses would not fit even if all clients read their output. One of these at a time is
+ * produced above the budget, and so is one of unknown size. This overdraft ends when the client has
+ * read that response. So every request gets its turn, provided that clients read. While a request
+ * waits, other clients that do not read are therefore closed.
+ */
+import { clientGone, type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
+import { TimeSlice } from '../../lib/time-slice.ts'
+import { CacheError } from '../../model/errors.ts'
+
+/**
+ * A client is closed if this many checks in a row find that it has not read. Checks are counted,
+ * not timed, so a pause of this member closes nobody. Lower: slow networks lose connections.
+ * Higher: a client that hangs delays the large responses of others for longer.
+ */
+const MAX_STALLED_CHECKS = 5
+const CHECK_MS = 1000
+/** Less does not count as reading, because HTTP/2 also sends answers to pings. */
+const MIN_READ_BYTES = 16 * 1024
+
+/** The part of `ClientAccount` that the queue uses. */
+interface Account {
+  readonly client: { measureOutput(): number }
+  readonly outputBytes: number
+  readonly responseBytes: number
+  readonly isClosed: boolean
+  rooms: number
+  reservedBytes: number
+}
+
+/** The part of `ClientMemory` that the queue uses. */
+interface Memory {
+  readonly limits: { readonly totalBytes: number }
+  readonly maxResponseBytes: number
+  readonly usedBytes: number
+  readonly outputBytes: number
+  readonly rooms: RoomQueue
+  withOutput(): Account[]
+  evict(account: Account, reason: string): void
+}
+
+interface Waiter {
+  readonly room: Room
+  readonly bytes: number
+  readonly done: (error: CacheError | null) => void
+}
+
+interface Overdraft {
+  readonly account: Account
+  /** `null` once the response has been written. */
+  room: Room | null
+  /** The part of the response that was written and not read. */
+  unreadBytes: number
+}
+
+interface Stall {
+  /** `MemoryClient.measureOutput` when the client was last seen to read. */
+  readonly sentBytes: number
+  readonly checks: number
+}
+
+export class RoomQueue {
+  /** Room for responses that are expected or incomplete. */
+  reservedBytes = 0
+  readonly #memory: Memory
+  /** In the order of arrival. */
+  readonly #waiting = new Set<Waiter>()
+  /** A request waits for the budget, so later ones must not use it. */
+  #isBlocked = false
+  /** Memory was released, and the waiting requests have not had their turn yet. */
+  #isDue = false
+  #overdraft: Overdraft | null = null
+  #stalls = new Map<Account, Stall>()
+  readonly #turn: TimeSlice
+  readonly #serveSoon: () => void
+  readonly #checkLater: () => void
+
+  constructor(memory: Memory, clock: Clock) {
+    this.#memory = memory
+    this.#turn = new TimeSlice(clock)
+    this.#serveSoon = coalesced(clock, 'soon', () => this.#serve())
+    this.#checkLater = coalesced(clock, CHECK_MS, () => this.#closeStalled())
+  }
+
+  /** Number of waiting requests. */
+  get length(): number {
+    return this.#waiting.size
+  }
+
+  /** The unused part of the budget. It can be negative. */
+  get freeBytes(): number {
+    const overdraft = this.#overdraft
+    const aboveBytes = overdraft === null ? 0 : overdraft.unreadBytes + (overdraft.room?.bytes ?? 0)
+    return this.#memory.limits.totalBytes - this.#memory.usedBytes - this.reservedBytes + aboveBytes
+  }
+
+  /** Whether a new request finds some of the budget. */
+  get isOpen(): boolean {
+    return !this.#isBlocked && this.freeBytes > 0
+  }
+
+  /** Whether a new request gets room now. It may get the overdraft. */
+  admits(room: Room, bytes: number): boolean {
+    return this.#admits(room, bytes, this.#isBlocked, !this.#isDue)
+  }
+
+  add(waiter: Waiter): void {
+    this.#waiting.add(waiter)
+    this.#isBlocked ||= this.#blocks(waiter)
+    this.#checkLater()
+  }
+
+  /** Called when a waiting request may have become possible. */
+  wake(): void {
+    if (this.#waiting.size === 0) return
+    this.#isDue = true
+    this.#serveSoon()
+  }
+
+  /** Called when the unread responses of a connection have changed. */
+  outputChanged(account: Account, deltaBytes: number): void {
+    const overdraft = this.#overdraft
+    if (overdraft?.account !== account || (deltaBytes > 0 && overdraft.room === null)) return
+    overdraft.unreadBytes = Math.max(0, overdraft.unreadBytes + deltaBytes)
+    this.#settle(overdraft)
+  }
+
+  /** Called when a request has given up all its room. */
+  released(room: Room): void {
+    const overdraft = this.#overdraft
+    if (overdraft?.room !== room) return
+    overdraft.room = null
+    this.#settle(overdraft)
+  }
+
+  /** Called when a connection has closed. Its requests may never release their rooms. */
+  closed(account: Account): void {
+    this.reservedBytes -= account.reservedBytes
+    account.reservedBytes = 0
+    if (this.#overdraft?.account === account) this.#overdraft = null
+    this.wake()
+  }
+
+  #settle({ room, unreadBytes }: Overdraft): void {
+    if (room === null && unreadBytes <= SMALL_RESULT_BYTES) this.#overdraft = null
+  }
+
+  #admits(room: Room, bytes: number, isBlocked: boolean, mayOverdraw: boolean): boolean {
+    const isSmall = bytes !== UNKNOWN_BYTES && room.bytes + bytes <= SMALL_RESULT_BYTES
+    if ((isSmall && !room.isBehind) || this.#overdraft?.room === room) return true
+    const { freeBytes } = this
+    if (!isBlocked && bytes < freeBytes) return true
+    if (!mayOverdraw || this.#overdraft !== null || room.isBehind) return false
+    if (bytes !== UNKNOWN_BYTES && bytes < freeBytes + this.#memory.outputBytes) return false
+    this.#overdraft = { account: room.account, room, unreadBytes: 0 }
+    return true
+  }
+
+  /** Whether later requests must leave the budget to this one. */
+  #blocks({ room, bytes }: Waiter): boolean {
+    return !room.isBehind && bytes !== UNKNOWN_BYTES && bytes < this.#memory.limits.totalBytes
+  }
+
+  /** O(waiting requests). */
+  #serve(): void {
+    this.#isDue = false
+    this.#turn.begin()
+    let isBlocked = false
+    for (const waiter of this.#waiting) {
+      const { room, bytes } = waiter
+      const error = room.refusalOf(bytes)
+      if (error === null && !this.#admits(room, bytes, isBlocked, true)) {
+        isBlocked ||= this.#blocks(waiter)
+        continue
+      }
+      this.#waiting.delete(waiter)
+      waiter.done(error)
+      if (this.#waiting.size > 0 && this.#turn.overNow()) {
+        this.wake()
+        return
+      }
+    }
+    this.#isBlocked = isBlocked
+  }
+
+  /** O(connections). */
+  #closeStalled(): void {
+    const earlier = this.#stalls
+    this.#stalls = new Map()
+    if (this.#waiting.size === 0) return
+    this.#checkLater()
+    const waiting = new Set([...this.#waiting].map(({ room }) => room.account))
+    for (const account of this.#memory.withOutput()) {
+      const sentBytes = account.client.measureOutput()
+      if (account.outputBytes === 0 || (waiting.size === 1 && waiting.has(account))) continue
+      const stall = earlier.get(account)
+      // Messages do not wait for room, so a subscriber can read and still fall behind.
+      const lags = account.outputBytes - account.responseBytes > SMALL_RESULT_BYTES
+      if (stall === undefined || (sentBytes - stall.sentBytes >= MIN_READ_BYTES && !lags))
+        this.#stalls.set(account, { sentBytes, checks: 1 })
+      else if (stall.checks + 1 < MAX_STALLED_CHECKS) this.#stalls.set(account, { ...stall, checks: stall.checks + 1 })
+      else this.#memory.evict(account, 'this connection does not read its output while others wait for memory')
+    }
+  }
+}
+
+/** The room of one request at a time. Its protocol server calls `release` after each response. */
+export class Room implements ResponseRoom {
+  readonly account: Account
+  bytes = 0
+  /** The request has got room, so its response must not be a reason to close the connection. */
+  isTaken = false
+  #isBehind = false
+  #isOver = false
+  #waits = 0
+  readonly #memory: Memory
+  readonly #queue: RoomQueue
+
+  /** Use `ClientAccount.newRoom`. */
+  constructor(memory: Memory, account: Account) {
+    this.account = account
+    this.#memory = memory
+    this.#queue = memory.rooms
+  }
+
+  get isWaiting(): boolean {
+    return this.#waits > 0
+  }
+
+  /**
+   * The response can be sent only after that of an earlier request. It must not take what the
+   * earlier one may need: the overdraft, or a place in the queue.
+   */
+  get isBehind(): boolean {
+    return this.#isBehind
+  }
+
+  set isBehind(isBehind: boolean) {
+    this.#isBehind = isBehind
+    if (this.#waits > 0) this.#queue.wake()
+  }
+
+  /** The request has ended, and its room is not used again. */
+  close(): void {
+    this.#isOver = true
+    this.release()
+    if (this.#waits > 0) this.#queue.wake()
+  }
+
+  get #isClosed(): boolean {
+    return this.#isOver || this.account.isClosed
+  }
+
+  /** Why a wait would be in vain, or `null`. */
+  refusalOf(bytes: number): CacheError | null {
+    if (this.#isClosed) return clientGone()
+    return this.#isOverLimit(bytes) ? overLimit(this.#memory.maxResponseBytes) : null
+  }
+
+  take(bytes: number): boolean {
+    if (this.#isClosed || this.#isOverLimit(bytes) || !this.#queue.admits(this, bytes)) return false
+    this.#resize(this.bytes + bytes)
+    return true
+  }
+
+  wait(bytes: number, done: (error: CacheError | null) => void): void {
+    const refusal = this.refusalOf(bytes)
+    if (refusal !== null || this.take(bytes)) {
+      done(refusal)
+      return
+    }
+    this.#waits++
+    const end = (error: CacheError | null): void => {
+      this.#waits--
+      if (error === null) this.#resize(this.bytes + bytes)
+      done(error)
+    }
+    this.#queue.add({ room: this, bytes, done: end })
+  }
+
+  collected(bytes: number): void {
+    if (bytes > this.bytes && !this.#isClosed) this.#resize(bytes)
+  }
+
+  release(keptBytes: number = 0): void {
+    if (keptBytes > SMALL_RESULT_BYTES && !this.#isClosed) this.#resize(keptBytes)
+    else if (this.isTaken) {
+      this.#resize(0)
+      this.isTaken = false
+      this.account.rooms--
+      this.#queue.released(this)
+      this.#queue.wake()
+    }
+  }
+
+  #isOverLimit(bytes: number): boolean {
+    return this.bytes + bytes > this.#memory.maxResponseBytes
+  }
+
+  #resize(bytes: number): void {
+    if (this.account.isClosed) return
+    if (!this.isTaken) this.account.rooms++
+    this.isTaken = true
+    if (bytes < this.bytes) this.#queue.wake()
+    this.#queue.reservedBytes += bytes - this.bytes
+    this.account.reservedBytes += bytes - this.bytes
+    this.bytes = bytes
+  }
+}
+
+function overLimit(limitBytes: number): CacheError {
+  return new CacheError('RESPONSE_TOO_LARGE', `the response would be over ${limitBytes} bytes: nothing was changed`)
+}

@@ -1,0 +1,42 @@
+/**
+ * Scan with room: a scan whose pages wait for room. A page cannot be read twice, and any page may
+ * end with the largest value, so that much is reserved until the page has arrived.
+ */
+import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
+
+/** `heldBytes` returns the size of what the caller has kept of earlier pages, and not sent. */
+export function scanWithRoom(
+  cache: Pick<Cache, 'scan' | 'limits'>,
+  query: ScanQuery,
+  room: ResponseRoom | null,
+  heldBytes: () => number,
+): Scan {
+  const scan = cache.scan(query)
+  if (room === null) return scan
+  let isClosed = false
+  const next: Scan['next'] = (done) => {
+    const read = (): void =>
+      scan.next((error, page) => {
+        const pageBytes = query.values ? (page?.entries.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0) : 0
+        room.release(heldBytes() + pageBytes)
+        if (error === null) done(null, page)
+        else done(error, null)
+      })
+    room.release(heldBytes())
+    if (!query.values && heldBytes() <= SMALL_RESULT_BYTES) {
+      read()
+      return
+    }
+    room.wait(query.values ? cache.limits.maxValueBytes : UNKNOWN_BYTES, (error) => {
+      if (isClosed) room.release()
+      else if (error === null) read()
+      else done(error, null)
+    })
+  }
+  const close = (): void => {
+    isClosed = true
+    scan.close()
+  }
+  return { next, close }
+}
