@@ -49,6 +49,14 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       repeat(http, 4, () => request('GET /search?prefix=&values=true'), 'waits', signal),
     ])
   },
+  'whole collections that are read or not': async ({ resp }, signal) => {
+    const keys = ['list-1', 'list-2']
+    const fill = keys.flatMap((key) => [command('DEL', key), ...times(40, () => command('RPUSH', key, LARGE))])
+    const writer = open(resp, Buffer.concat([...fill, command('QUIT')]), signal).resume()
+    await new Promise((closed) => writer.on('close', closed))
+    const read = (i: number): Buffer => command('LRANGE', keys[i % keys.length] as string, '0', '-1')
+    return Promise.all([repeat(resp, 4, read, 'waits', signal), repeat(resp, 2, read, 'listens', signal)])
+  },
   'large writes': ({ resp }, signal) =>
     repeat(resp, 24, (i) => command('SET', `large-${i}`, i % 8 === 0 ? LARGEST : LARGE), 'reads', signal),
   'requests with many keys': ({ resp, http }, signal) => {
