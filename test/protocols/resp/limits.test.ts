@@ -169,14 +169,10 @@ test('a pop whose items do not fit into a script fails, and they stay', async ()
     await client.ask(`EVAL "return redis.pcall('LPOP', 'l', 24)" ${keys} l\nLLEN l`, `${NO_ROOM}:24\r\n`)
 })
 
-test('more keys than fit into the output limit are refused before memory is allocated', async () => {
+test('a transaction with too many keys is refused before memory is allocated', async () => {
   const client = await (
     await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }), maxRequestBytes: 400_000 })
   ).client()
-  await client.ask(`EXISTS${' k'.repeat(2621)}`, ':0\r\n')
-  await client.ask(`MGET${' k'.repeat(2622)}`, "-ERR too many keys for 'mget': the limit is 2621\r\n")
-  await client.ask(`MSET${' k 1'.repeat(1001)}\nEXISTS k`, "-ERR too many keys for 'mset': the limit is 1000\r\n:0\r\n")
-  await client.ask(`DEL${' k'.repeat(2001)}`, "-ERR too many keys for 'del': the limit is 2000\r\n")
   await client.ask(`MSETNX${' k 1'.repeat(501)}`, "-ERR too many keys for 'msetnx': the limit is 500\r\n")
   await client.ask(
     `MULTI\nMGET${' k'.repeat(1000)}\nEXEC`,

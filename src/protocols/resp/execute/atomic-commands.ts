@@ -21,12 +21,13 @@ import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, NO_ROOM_FOR_REPLY, writeCacheError } from '../commands/outcome-reply.ts'
+import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../commands/outcome-reply.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
-import { Arguments } from '../wire/arguments.ts'
+import { Arguments, argumentsOf } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { Protocol, ReplyWriter } from '../wire/reply-writer.ts'
 import { CommandReply } from './command-reply.ts'
+import { isLong, LongCommand } from './long-command.ts'
 
 /** The first byte of a request. Scripts have 0 or 1. */
 export const COMMANDS_REQUEST = 2
@@ -51,6 +52,8 @@ export interface AtomicCall {
   readonly protocol: Protocol
   readonly commands: readonly UnitCommand[]
   readonly watches: readonly Watch[]
+  /** A stored key that stands for all keys, because they are at one primary without locks. */
+  readonly route?: Buffer
 }
 
 /** Runs the result of `PreparedScript.encode`, and returns its reply. */
@@ -87,7 +90,7 @@ export class AtomicCommands {
     const { session, commands, watches } = call
     const { cache } = session
     const { room } = session.control
-    const keys = commands.flatMap(storedKeysOf)
+    const keys = call.route === undefined ? commands.flatMap(storedKeysOf) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
@@ -228,13 +231,23 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
 
 /** Executes a command on keys with `execute`, and writes its reply. */
 export function executeCommand(
-  { action }: Pick<ResolvedCommand, 'action'>,
+  command: ResolvedCommand,
   args: Arguments,
   execute: Execute,
   reply: ReplyWriter,
   cache: Cache,
 ): void {
-  if (action.kind === 'atomic') {
+  const { action } = command
+  if (isLong(command, args)) {
+    const long = new LongCommand(command, args, cache.limits)
+    const partReply = new CommandReply(reply.protocol)
+    for (const part of long.inOrder()) {
+      executeCommand(command, part, execute, partReply.writer, cache)
+      if (!long.add(partReply.toOwnBuffer())) break
+      if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+    }
+    long.writeReply(reply)
+  } else if (action.kind === 'atomic') {
     action.timeoutMs?.(args)
     action.run(
       args,
@@ -256,9 +269,12 @@ export function executeCommand(
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    for (let i = 0; i < operations.length; i++) {
+    for (let i = 0, bytes = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
+      // Only reads return values.
+      bytes += outcomeBytes(outcome)
+      if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
       outcomes[i] = outcome
       if (operation.code === Op.Require && !outcome.requirementMet) i += operation.skipCount
     }
@@ -280,10 +296,10 @@ function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
   request.u32(commands.length)
   for (const one of commands) {
     const { args, database, script } = one
-    const words = script === undefined ? args.words() : keysOf(one)
+    const words = script === undefined ? args : argumentsOf(keysOf(one))
     request.u8(database).block(script?.encode() ?? NO_BYTES)
-    request.u32(words.length)
-    for (const word of words) request.block(word)
+    request.u32(words.count)
+    for (let i = 0; i < words.count; i++) request.block(words.buffer, words.start(i), words.end(i))
   }
   return request.toBuffer()
 }

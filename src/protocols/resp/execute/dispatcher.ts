@@ -12,8 +12,10 @@
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation.ts'
+import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import { isSharded } from '../../../model/slot.ts'
+import { storedKey } from '../../../model/stored-key.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
 import type {
@@ -40,10 +42,12 @@ import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.t
 import { BlockedCommand, type WaitEnd } from './blocked-command.ts'
 import { BufferedReply } from './buffered-reply.ts'
 import type { CommandBatch } from './command-batch.ts'
+import { CommandReply } from './command-reply.ts'
 import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
 import { NO_ARGUMENTS } from './in-flight-request.ts'
 import type { KeyBatch } from './key-batch.ts'
+import { isLong, LongCommand } from './long-command.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
@@ -73,9 +77,6 @@ export interface DispatcherContext extends PipelineContext {
 
 /** The time slice is checked after a reply of this length. */
 const LONG_BYTES = 4096
-
-/** MSET and DEL may exceed the limit for transactions by this factor. Higher: longer pauses. */
-const PLAIN_UNIT_FACTOR = 2
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
 
@@ -489,11 +490,10 @@ export class Dispatcher {
     } else if (action.kind === 'many') {
       this.#commandStats.count(command.id)
       const { maxManyBytes, maxTransactionBytes } = this.#context
-      // A unit runs without a pause, so the limit for transactions applies too.
-      const unitBytes = maxTransactionBytes * (action.atomic ? 1 : PLAIN_UNIT_FACTOR)
-      checkKeyCount(command, args, action.atomic || command.writes ? Math.min(maxManyBytes, unitBytes) : maxManyBytes)
-      if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
-      else this.#many(action, command.writes, args, silent, 0)
+      if (action.atomic) checkKeyCount(command, args, Math.min(maxManyBytes, maxTransactionBytes))
+      if (isLong(command, args)) this.#long(command, action, args, silent)
+      else if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
+      else this.#manyAndReply(action, command.writes, args, silent, 0)
     } else if (action.kind === 'atomic') {
       checkArgumentCount(args)
       this.#commandStats.count(command.id)
@@ -513,27 +513,86 @@ export class Dispatcher {
     if (writes && executed > 0) this.#session.writes(this.#cache)
     if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxManyBytes)
       action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)
-    else if (executed === 0 || isSharded(this.#cache.database)) this.#many(action, writes, args, false, executed)
+    else if (executed === 0 || isSharded(this.#cache.database))
+      this.#manyAndReply(action, writes, args, false, executed)
     else {
       // All keys must be read at one moment.
       keyBatch.takeValues()
-      this.#many(action, writes, args, false, 0)
+      this.#manyAndReply(action, writes, args, false, 0)
     }
+  }
+
+  #manyAndReply(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
+    let later: DeferredReply | null = null
+    let finished = false
+    this.#many(action, writes, args, executed, (write) => {
+      finished = true
+      write(later === null ? this.#writerFor(silent) : later.reply)
+      later?.finish()
+    })
+    if (!finished) later = this.#later(silent, args)
+  }
+
+  /** Executes the parts of a long command one after the other. */
+  #long(command: ResolvedCommand, action: ManyOperations, args: Arguments, silent: boolean): void {
+    const session = this.#session
+    const { protocol, database } = session
+    const { maxManyBytes, atomic } = this.#context
+    const long = new LongCommand(command, args, this.#cache.limits)
+    const isUnit = !isSharded(database) || (command.writes && this.#cache.cluster.alone)
+    const parts = isUnit ? [args].values() : command.writes ? long.bySlot(database) : long.inOrder()
+    const later = this.#later(silent, args)
+    const partReply = new CommandReply(protocol)
+    const replied = (reply: Buffer): void => {
+      if (long.add(reply) && long.replyBytes <= maxManyBytes) {
+        if (long.replyBytes > SMALL_RESULT_BYTES) this.#output.room.release(long.replyBytes)
+        session.clock.soon(next)
+        return
+      }
+      if (long.replyBytes > maxManyBytes) later.reply.error(replyTooLarge(maxManyBytes))
+      else long.writeReply(later.reply)
+      later.finish()
+    }
+    const next = (): void => {
+      if (this.#closed) return
+      const part = parts.next().value as Arguments | undefined
+      if (part === undefined) {
+        long.writeReply(later.reply)
+        later.finish()
+      } else if (isLong(command, part)) {
+        const commands = [{ command, args: part, database }]
+        const route = storedKey(database, part.copy(1))
+        atomic.run({ session, protocol, commands, watches: [], route }, (error, replies) => {
+          if (error !== null) partReply.writer.error(errorText(error, Op.Get))
+          replied(replies?.[0] ?? partReply.toOwnBuffer())
+        })
+      } else {
+        this.#many(action, command.writes, part, 0, (write) => {
+          write(partReply.writer)
+          replied(partReply.toOwnBuffer())
+        })
+      }
+    }
+    next()
   }
 
   /**
    * Executes a command of several operations: as one transaction, as units if it writes, or else
    * in parallel. The key batch has just read the first `executed` keys.
    */
-  #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
+  #many(
+    action: ManyOperations,
+    writes: boolean,
+    args: Arguments,
+    executed: number,
+    done: (write: (reply: ReplyWriter) => void) => void,
+  ): void {
     const { keyBatch, maxManyBytes } = this.#context
     const batched = executed > 0 ? keyBatch.takeValues() : undefined
     let held = executed > 0 ? keyBatch.heldBytes : 0
     const operations = action.prepare(args, this.#cache.limits).slice(executed)
     for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    let later: DeferredReply | null = null
-    let finished = false
     const save = (index: number, outcome: Outcome): void => {
       if (this.#closed || held > maxManyBytes) return
       try {
@@ -545,14 +604,13 @@ export class Dispatcher {
       }
     }
     const finish = (error: CacheError | null, operation: Op, partly: boolean): void => {
-      finished = true
       if (this.#closed) return
       try {
-        const reply = later === null ? this.#writerFor(silent) : later.reply
-        if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
-        else if (error === null) action.writeReply(reply, outcomes, args, batched)
-        else reply.error(errorText(error, operation, partly))
-        later?.finish()
+        done((reply) => {
+          if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
+          else if (error === null) action.writeReply(reply, outcomes, args, batched)
+          else reply.error(errorText(error, operation, partly))
+        })
       } catch (fault) {
         this.#session.barrier.fail(fault)
       }
@@ -561,7 +619,6 @@ export class Dispatcher {
       this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
     else if (writes) executeAsUnits(this.#cache, this.#session.clock, operations, save, finish)
     else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)
-    if (!finished) later = this.#later(silent, args)
   }
 
   /** With `timeoutMs`, the command blocks the client while its reply is null. */

@@ -17,6 +17,7 @@ import type {
 } from '../../../../src/protocols/resp/commands/command.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/commands/command-list.ts'
 import { errorText } from '../../../../src/protocols/resp/commands/outcome-reply.ts'
+import type { ResolvedCommand } from '../../../../src/protocols/resp/commands/command-table.ts'
 import { executeCommand } from '../../../../src/protocols/resp/execute/atomic-commands.ts'
 import { BufferedReply } from '../../../../src/protocols/resp/execute/buffered-reply.ts'
 import { Arguments } from '../../../../src/protocols/resp/wire/arguments.ts'
@@ -129,7 +130,7 @@ export class Speaker {
       requester: null,
       origin: '',
       run: (execute) =>
-        executeCommand({ action }, args, execute, reply, {
+        executeCommand({ action } as ResolvedCommand, args, execute, reply, {
           cluster: { alone: this.alone },
           limits: cache.limits,
         } as Cache),

@@ -12,9 +12,6 @@ import { ReplyError } from '../../wire/reply-error.ts'
 import { ALL_KEYS, ONE_KEY, on, reads, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
 
-/** Each key takes up to 0.1 ms, during which other clients wait. */
-const MAX_KEYS = 400
-
 /** Adds the value of the key in argument `i` to `union`. Returns whether the key exists. */
 function mergeKey(union: HyperLogLog, args: Arguments, execute: Execute, i: number): boolean {
   const value = execute(on(new Operation(), Op.Get, args, i)).entry?.valueBytes()
@@ -29,7 +26,6 @@ function mergeKey(union: HyperLogLog, args: Arguments, execute: Execute, i: numb
 }
 
 function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
-  if (args.count - 1 > MAX_KEYS) throw new ReplyError(`ERR too many keys: the limit is ${MAX_KEYS}`)
   const union = new HyperLogLog()
   for (let i = 1; i < args.count; i++) mergeKey(union, args, execute, i)
   return union
@@ -79,7 +75,7 @@ export const HYPERLOGLOG_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: reads(ALL_KEYS),
     group: 'hyperloglog',
-    summary: `Estimates the number of different elements in up to ${MAX_KEYS} HyperLogLogs, with a standard error of 0.81 %.`,
+    summary: 'Estimates the number of different elements in HyperLogLogs, with a standard error of 0.81 %.',
     since: '2.8.9',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...]',
@@ -92,7 +88,7 @@ export const HYPERLOGLOG_COMMANDS: readonly CommandRow[] = [
     keys: reads(ALL_KEYS),
     writesFirst: true,
     group: 'hyperloglog',
-    summary: `Adds the elements of other HyperLogLogs to the first one. Takes up to ${MAX_KEYS} keys.`,
+    summary: 'Adds the elements of other HyperLogLogs to the first one.',
     since: '2.8.9',
     complexity: 'O(N) with the number of keys.',
     syntax: 'destkey [sourcekey [sourcekey ...]]',
