@@ -169,6 +169,14 @@ const LEAST_STORE_SHARE = 0.25
 const DEFAULT_INPUT_SHARE = 1 / 16
 const MOST_DEFAULT_INPUT_BYTES = 128 * MIB
 
+/** The default of `maxValueBytes` for a store, unless other options allow less. */
+function valueBytesFor(maxMemoryBytes: number): number {
+  return maxMemoryBytes >= 2 * GIB ? 32 * MIB : maxMemoryBytes >= 256 * MIB ? 16 * MIB : 8 * MIB
+}
+
+/** A body has room for a value in base64, which is a third longer. */
+const BODY_PER_VALUE_BYTE = 11 / 8
+
 /** By default, a protocol server accepts one connection for so much of the container's memory. */
 const BYTES_PER_CLIENT = 512 * KIB
 const DEFAULT_CLIENTS = 10_000
@@ -427,7 +435,9 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxBodyBytes: {
     type: { kind: 'size', min: KIB, max: 256 * MIB },
-    fallback: 16 * MIB,
+    fallback: ({ maxMemoryBytes = GIB, maxInputBytes = Number.POSITIVE_INFINITY }) =>
+      Math.max(16 * MIB, Math.min(valueBytesFor(maxMemoryBytes) * BODY_PER_VALUE_BYTE, Math.floor(maxInputBytes / 2))),
+    fallbackText: '16MiB. 22MiB from a `maxMemoryBytes` of 256MiB on, and 44MiB from 2GiB on, if `maxInputBytes` allows',
     doc: 'Maximum size of an HTTP request body. It limits how much one request can set.',
     higher:
       'larger batches are accepted; each uses memory outside `maxMemoryBytes` and blocks the event loop while it is parsed',
@@ -455,7 +465,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   outputBufferLimitBytes: {
     type: { kind: 'size', min: 256 * KIB, max: GIB },
-    fallback: 32 * MIB,
+    fallback: ({ maxMemoryBytes = GIB }) => Math.max(32 * MIB, 2 * valueBytesFor(maxMemoryBytes) + MIB),
+    fallbackText: '32MiB. 33MiB from a `maxMemoryBytes` of 256MiB on, and 65MiB from 2GiB on',
     doc: 'Memory for waiting requests, subscriptions and unread messages of one connection. Above it, the connection is closed. Also the limit for the values of one request for several keys. Must be at least 2 x `maxValueBytes` + 256 KiB.',
     higher:
       'long pipelines and slow subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
@@ -463,10 +474,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxValueBytes: {
     type: { kind: 'size', min: 1, max: 32 * MIB },
-    // The quarter and the halves are what the relations between these options allow.
+    // The other terms are what the relations between these options allow.
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB, outputBufferLimitBytes = 32 * MIB }) =>
-      Math.floor(Math.min(8 * MIB, maxMemoryBytes / 4, maxBodyBytes / 2, (outputBufferLimitBytes - 256 * KIB) / 2)),
-    fallbackText: '8MiB, or less if `maxMemoryBytes` is below 32MiB',
+      Math.floor(
+        Math.min(
+          valueBytesFor(maxMemoryBytes),
+          maxMemoryBytes / 4,
+          Math.min(maxBodyBytes / BODY_PER_VALUE_BYTE, (maxBodyBytes - 128) * (3 / 4)),
+          (outputBufferLimitBytes - 256 * KIB) / 2,
+        ),
+      ),
+    fallbackText: '8MiB, or less if `maxMemoryBytes` is below 32MiB. 16MiB from 256MiB on, and 32MiB from 2GiB on',
     doc: 'Maximum size of a value.',
     higher: 'larger values are accepted; each one delays the requests behind it',
     lower: 'large values are rejected',

@@ -70,8 +70,10 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
     if (flag !== undefined) filled[name] = parseValue(row.type, flagOf(name), flag)
     else if (variable !== undefined && variable !== '' && !URL_OF_SERVICE.test(variable))
       filled[name] = parseValue(row.type, envOf(name), variable)
-    else filled[name] = fallbackOf(name, row, filled as Filled, machine)
   }
+  // A default may depend on any given option, and on the defaults before it.
+  for (const name of OPTION_NAMES)
+    if (!(name in filled)) filled[name] = fallbackOf(name, OPTION_TABLE[name], filled as Filled, machine)
   // A socket that listens on `::` fails where IPv6 is switched off.
   if (filled['host'] === '*') filled['host'] = machine.addresses.some(isIPv6) ? '::' : '0.0.0.0'
   filled['maxClients'] = Math.min(Number(filled['maxClients']), clientsLimit(machine))

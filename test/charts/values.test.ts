@@ -138,7 +138,8 @@ test('the limits and defaults of sizes match the option table', () => {
     const row: AnyOptionRow = OPTION_TABLE[name as keyof Options]
     assert.ok(row.type.kind === 'size')
     assert.equal([least, most], [formatSize(row.type.min), formatSize(row.type.max)], name)
-    assert.is(fallback, typeof row.fallback === 'number' ? formatSize(row.fallback) : undefined, name)
+    // The chart checks against the default for the smallest store.
+    if (fallback !== undefined) assert.ok(row.fallbackText?.startsWith(`${fallback}.`), name)
   }
 })
 

@@ -77,11 +77,11 @@ test('all options have defaults', () => {
     maxMemoryBytes: GIB,
     evictionPolicy: 'allkeys-lhd',
     maxKeyBytes: 1024,
-    maxValueBytes: 8 * MIB,
-    maxBodyBytes: 16 * MIB,
+    maxValueBytes: 16 * MIB,
+    maxBodyBytes: 22 * MIB,
     maxInputBytes: 64 * MIB,
     maxClients: 10_000,
-    outputBufferLimitBytes: 32 * MIB,
+    outputBufferLimitBytes: 33 * MIB,
     idleTimeoutMs: 0,
     forwardTimeoutMs: 5000,
     maxStaleMs: 0,
@@ -194,13 +194,23 @@ test('sizes are in bytes or have a unit', () => {
   }
 })
 
+test('the largest value follows the store, as far as the given options allow', () => {
+  const valueMib = (...argv: string[]): number => Math.floor(read(argv).maxValueBytes / MIB)
+  const stores = ['16MiB', '255MiB', '373MiB', '2GiB']
+  assert.equal(
+    stores.map((size) => valueMib('--max-memory-bytes', size)),
+    [4, 8, 16, 32],
+  )
+  assert.is(valueMib('--max-input-bytes', '32MiB'), 11)
+})
+
 test("the container's memory decides about the store, the input and the connections", () => {
   const limits = (mib: number): number[] => {
     const { maxMemoryBytes, maxInputBytes, maxClients } = read([], {}, { memoryLimitBytes: mib * 2 ** 20 })
     return [Math.floor(maxMemoryBytes / 2 ** 20), Math.floor(maxInputBytes / 2 ** 20), maxClients]
   }
   assert.equal(limits(256), [64, 32, 512])
-  assert.equal(limits(768), [372, 32, 1536])
+  assert.equal(limits(768), [372, 44, 1536])
   assert.equal(limits(4096), [3201, 128, 8192])
   assert.is(read(['--max-memory-bytes', '10GiB'], {}, { memoryLimitBytes: 10 * GIB }).maxMemoryBytes, 10 * GIB)
 })
@@ -303,8 +313,8 @@ test('contradicting options are rejected', () => {
     [kubernetes, 'kubernetesStatefulSet is not given'],
     [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
     [
-      ['--max-value-bytes', '13MiB'],
-      'maxBodyBytes is 16777216, but a value of maxValueBytes, which is 13631488, must fit into it as base64',
+      ['--max-value-bytes', '17MiB'],
+      'maxBodyBytes is 23068672, but a value of maxValueBytes, which is 17825792, must fit into it as base64',
     ],
     [
       ['--output-buffer-limit-bytes', '2MiB', '--max-value-bytes', '1MiB'],

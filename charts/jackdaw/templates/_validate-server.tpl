@@ -1,6 +1,6 @@
 {{/* Options that the server would reject, so that its pods would restart again and again, and options that would contradict the chart. */}}
 
-{{/* Limits and defaults of sizes. A test compares them with src/config/option-table.ts. */}}
+{{/* Limits and lowest defaults of sizes. A test compares them with src/config/option-table.ts. */}}
 {{- define "jackdaw.sizes" -}}
 maxMemoryBytes: { least: 1MiB, most: 1024GiB }
 maxBodyBytes: { least: 1KiB, most: 256MiB, fallback: 16MiB }
@@ -101,7 +101,7 @@ debug-commands: off|on
 {{- $_ := set $shown $name (printf "%s is %s" $path $plain) -}}
 {{- else if $size.fallback -}}
 {{- $_ := include "jackdaw.bytes" $size.fallback | int64 | set $bytes $name -}}
-{{- $_ := set $shown $name (printf "%s is not set, so it is %s" $path $size.fallback) -}}
+{{- $_ := set $shown $name (printf "%s is not set, so it may be %s" $path $size.fallback) -}}
 {{- end -}}
 {{- end -}}
 {{- $value := $bytes.maxValueBytes | default 0 -}}

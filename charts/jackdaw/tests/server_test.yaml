@@ -71,7 +71,7 @@ tests:
       options: { maxValueBytes: 16MiB }
     asserts:
       - failedTemplate:
-          errorMessage: 'options.maxValueBytes is 16MiB, but options.maxBodyBytes is not set, so it is 16MiB: a body must have space for a value in base64, which needs 4 bytes for 3'
+          errorMessage: 'options.maxValueBytes is 16MiB, but options.maxBodyBytes is not set, so it may be 16MiB: a body must have space for a value in base64, which needs 4 bytes for 3'
   - it: rejects a maxBodyBytes that is too small for a value
     set:
       options: { maxBodyBytes: 1MiB, maxValueBytes: 1MiB }
@@ -83,7 +83,7 @@ tests:
       options: { maxInputBytes: 1MiB }
     asserts:
       - failedTemplate:
-          errorMessage: 'options.maxInputBytes is 1MiB, but options.maxBodyBytes is not set, so it is 16MiB: maxInputBytes must have space for two bodies'
+          errorMessage: 'options.maxInputBytes is 1MiB, but options.maxBodyBytes is not set, so it may be 16MiB: maxInputBytes must have space for two bodies'
   - it: rejects an output buffer that is too small for two values
     set:
       options: { outputBufferLimitBytes: 1048576, maxValueBytes: 1MiB }
