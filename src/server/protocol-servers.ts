@@ -171,9 +171,9 @@ export class ProtocolServers {
   }
 
   stats(): ProtocolStats {
-    const { inputBytes, evictedTotal } = this.clientMemory
+    const { inputBytes, evictedTotal, rooms } = this.clientMemory
     return {
-      clients: { inputBytes, evictedTotal },
+      clients: { inputBytes, waiting: rooms.length, evictedTotal },
       http: this.#http.stats(),
       resp: this.#resp.stats(),
       text: this.#text.stats(),

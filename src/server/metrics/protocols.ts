@@ -11,7 +11,7 @@ import type { CommandName, TextStats } from '../../protocols/text/index.ts'
 import type { TlsStats } from '../protocol-tls.ts'
 
 export interface ProtocolStats {
-  readonly clients: { readonly inputBytes: number; readonly evictedTotal: number }
+  readonly clients: { readonly inputBytes: number; readonly waiting: number; readonly evictedTotal: number }
   readonly http: HttpStats
   readonly resp: RespStats
   readonly text: TextStats
@@ -145,6 +145,11 @@ export function registerProtocolMetrics(
     'jackdaw_input_bytes',
     'Memory of incomplete, queued and running requests.',
     () => read().clients.inputBytes,
+  )
+  metrics.gauge(
+    'jackdaw_requests_waiting_for_room',
+    'Requests that wait until there is memory for their large response.',
+    () => read().clients.waiting,
   )
   counter(
     'clients_evicted_total',
