@@ -437,7 +437,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'size', min: KIB, max: 256 * MIB },
     fallback: ({ maxMemoryBytes = GIB, maxInputBytes = Number.POSITIVE_INFINITY }) =>
       Math.max(16 * MIB, Math.min(valueBytesFor(maxMemoryBytes) * BODY_PER_VALUE_BYTE, Math.floor(maxInputBytes / 2))),
-    fallbackText: '16MiB. 22MiB from a `maxMemoryBytes` of 256MiB on, and 44MiB from 2GiB on, if `maxInputBytes` allows',
+    fallbackText:
+      '16MiB. 22MiB from a `maxMemoryBytes` of 256MiB on, and 44MiB from 2GiB on, if `maxInputBytes` allows',
     doc: 'Maximum size of an HTTP request body. It limits how much one request can set.',
     higher:
       'larger batches are accepted; each uses memory outside `maxMemoryBytes` and blocks the event loop while it is parsed',

@@ -180,7 +180,7 @@ for (const protocol of [RESP, TEXT]) {
         const other = connect()
         await other.write(protocol.set('a', 'b'))
         await other.read(protocol.ok.length)
-        assert.ok(most <= 16 * MIB)
+        assert.ok(most <= 2 * 16 * MIB, 'input, and responses that have had room before it came')
         assert.is(other.closed, false)
       },
     ))

@@ -46,7 +46,7 @@ export class BatchServer {
   readonly #disk: DiskWait
   /** The slot of `#operation`. */
   #slot = 0
-  /** The slots of this batch with an operation that was returned because of the disk or its size. */
+  /** The slots with an operation that was returned because of the disk or its size. */
   readonly #heldSlots = new Set<number>()
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters

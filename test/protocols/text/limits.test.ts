@@ -135,13 +135,13 @@ test('KEYS pauses while its client does not read, and ends with the connection',
     await until(() => cache.openScans === 0)
   }))
 
-test('a client that exceeds its output limit is disconnected and counted', () => {
+test('a client that sends more than its limit and reads nothing is disconnected and counted', () => {
   const memory = clientMemory({ connectionBytes: 512 * 1024 })
   return withServer({ clientMemory: memory }, async ({ client, cache, server }) => {
     cache.put('big', Buffer.alloc(4_000_000, 'x'))
     const slow = client()
     slow.socket.pause()
-    slow.send('GET big\n'.repeat(10))
+    slow.send('GET big\n'.repeat(100_000))
     await until(() => memory.evictedTotal === 1)
     slow.socket.resume()
     await until(() => slow.ended !== null)

@@ -16,8 +16,8 @@ import type {
   SavedOutcome,
 } from '../../../../src/protocols/resp/commands/command.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/commands/command-list.ts'
-import { errorText } from '../../../../src/protocols/resp/commands/outcome-reply.ts'
 import type { ResolvedCommand } from '../../../../src/protocols/resp/commands/command-table.ts'
+import { errorText } from '../../../../src/protocols/resp/commands/outcome-reply.ts'
 import { executeCommand } from '../../../../src/protocols/resp/execute/atomic-commands.ts'
 import { BufferedReply } from '../../../../src/protocols/resp/execute/buffered-reply.ts'
 import { Arguments } from '../../../../src/protocols/resp/wire/arguments.ts'
