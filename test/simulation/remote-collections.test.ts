@@ -306,4 +306,15 @@ test('random scripts on collections of three members have the results of a singl
   }
 })
 
+test('a script over several slots cannot pop more than it can hold, and the items stay', async () => {
+  const scene = start(3)
+  const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'other')]
+  const say = await scene.connect('jackdaw-0')
+  for (let i = 0; i < 20; i++) await fill(say, 'RPUSH', queue, 1, 1_000_000)
+  const script =
+    "local all = redis.pcall('LPOP', KEYS[1], 19) return { all.err and 1 or 0, #redis.call('LPOP', KEYS[1], 2), redis.call('LLEN', KEYS[1]) }"
+  assert.is(await say('EVAL', script, '2', queue, other), '*3 :1 :2 :18')
+  assert.is(await say(`LLEN ${queue}`), ':18')
+})
+
 test.run()

@@ -27,6 +27,8 @@ const STEP_BYTES = 24
 interface Step {
   readonly command: Buffer
   readonly tried: TriedCommand
+  /** Its results were too long for the caller, so it has no effect. */
+  isRefused?: boolean
 }
 
 export class RemoteCollection {
@@ -95,13 +97,22 @@ export class RemoteCollection {
     return last?.tried ?? null
   }
 
+  /** Notes whether the command of the last `next` was refused. Later results depend on that. */
+  setRefused(isRefused: boolean): void {
+    const step = this.#steps[this.#position - 1]
+    if (step === undefined || this.#guessed.length > 0 || (step.isRefused === true) === isRefused) return
+    step.isRefused = isRefused
+    this.#steps.length = this.#position
+  }
+
   /** What the primary must do for the next run. */
   request(): TrialRequest {
     const { entry } = this
     const { ms, counter, writer } = entry
     const base = { key: entry.keyBytes(), ms, counter, writer }
     if (this.#needsValue || this.#usedBytes >= this.bytes) return { ...base, earlier: [], commands: [] }
-    const earlier = this.#steps.flatMap(({ command, tried }) => (tried.changed ? [tried.effect ?? command] : []))
+    const writes = this.#steps.filter(({ tried, isRefused }) => tried.changed && isRefused !== true)
+    const earlier = writes.map(({ command, tried }) => tried.effect ?? command)
     return { ...base, earlier, commands: this.#guessed }
   }
 
@@ -144,12 +155,15 @@ export class RemoteCommands extends CommandRunner {
       return error
     }
     this.lacksMemory ||= tried.error === 'OUT_OF_MEMORY'
+    this.results.reset()
+    this.results.raw(tried.results)
+    const isRefused = tried.changed && this.isTooLongToPop(0)
+    remote.setRefused(isRefused)
+    if (isRefused) return 'MESSAGE_TOO_LARGE'
     this.count = tried.count
     this.changed = tried.changed
     this.event = tried.event
     this.effect = tried.effect
-    this.results.reset()
-    this.results.raw(tried.results)
     if (tried.emptied) this.collection.create(found.kind as CollectionKind)
     else this.collection.open(found.value, found.valueStart, found.valueEnd)
     return tried.error
