@@ -127,6 +127,11 @@ export class RoomQueue {
   /** Called when the unread responses of a connection have changed. */
   outputChanged(account: Account, deltaBytes: number): void {
     const overdraft = this.#overdraft
+    if (overdraft === null && deltaBytes > this.#memory.limits.totalBytes) {
+      // Its size was unknown. As the overdraft, it leaves the budget to the other clients.
+      this.#overdraft = { account, room: null, unreadBytes: deltaBytes }
+      return
+    }
     if (overdraft?.account !== account || (deltaBytes > 0 && overdraft.room === null)) return
     overdraft.unreadBytes = Math.max(0, overdraft.unreadBytes + deltaBytes)
     this.#settle(overdraft)

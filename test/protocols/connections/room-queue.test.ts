@@ -82,7 +82,7 @@ test('one response at a time exceeds the budget, and others use the budget meanw
 
 test('requests of unknown size pass a full budget, until one leaves a large response', () => {
   const { a, b, c, d, events } = scene()
-  a.ask(11 * MIB, UNKNOWN_BYTES)
+  a.ask(10 * MIB, UNKNOWN_BYTES)
   b.ask(100, UNKNOWN_BYTES)
   c.ask(MIB, UNKNOWN_BYTES)
   d.ask(100, UNKNOWN_BYTES)
@@ -148,6 +148,14 @@ test('a response over the limit is refused, and a closed connection gives up its
   b.account.close()
   assert.is(events(), 'c')
   assert.is(memory.rooms.reservedBytes, 0)
+})
+
+test('an unread response that turned out larger than the budget does not slow down other clients', () => {
+  const { a, b, events } = scene()
+  a.ask(12 * MIB, UNKNOWN_BYTES)
+  assert.ok(b.account.hasRoom)
+  b.ask(6 * MIB)
+  assert.is(events(), 'a, b')
 })
 
 test.run()
