@@ -54,8 +54,13 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const fill = keys.flatMap((key) => [command('DEL', key), ...times(40, () => command('RPUSH', key, LARGE))])
     const writer = open(resp, Buffer.concat([...fill, command('QUIT')]), signal).resume()
     await new Promise((closed) => writer.on('close', closed))
-    const read = (i: number): Buffer => command('LRANGE', keys[i % keys.length] as string, '0', '-1')
-    return Promise.all([repeat(resp, 4, read, 'waits', signal), repeat(resp, 2, read, 'listens', signal)])
+    const read = (i: number): Buffer => {
+      const key = keys[i % keys.length] as string
+      const range = command('LRANGE', key, '0', '-1')
+      if (i % 3 === 1) return Buffer.concat([command('MULTI'), range, command('EXEC')])
+      return i % 3 === 0 ? range : command('EVAL', "return redis.call('LRANGE', KEYS[1], 0, 7)", '1', key)
+    }
+    return Promise.all([repeat(resp, 9, read, 'waits', signal), repeat(resp, 3, read, 'listens', signal)])
   },
   'large writes': ({ resp }, signal) =>
     repeat(resp, 24, (i) => command('SET', `large-${i}`, i % 8 === 0 ? LARGEST : LARGE), 'reads', signal),
