@@ -21,6 +21,7 @@ import {
   type OperationBatch,
   type Outcome,
   operationRow,
+  requesterOf,
   returnsValue,
 } from './operation.ts'
 import { CONFIRM_SHARE } from './options.ts'
@@ -179,7 +180,7 @@ export class ClusterCache {
       return
     }
     const list = operations.map((operation) => operation.copy())
-    const request = { room, requester: list[0]?.requester ?? null, fail: done }
+    const request = { room, requester: requesterOf(list), fail: done }
     whenRoom(this.context.clock, request, UNKNOWN_BYTES, () => this.#transact(list, room, each, done))
   }
 
@@ -223,7 +224,7 @@ export class ClusterCache {
       // Locks would copy the old values, and limit their size.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
       this.#largeWrites.wait(slot, largestBytes, () => {
-        if (!areAllHere() || list[0]?.requester?.gone === true) this.#transactAcross(list, room, counted, done)
+        if (!areAllHere() || requesterOf(list)?.gone === true) this.#transactAcross(list, room, counted, done)
         else this.#executor.runAll(list, slot, this.#confirmMs, counted, done)
       })
     }
@@ -236,7 +237,7 @@ export class ClusterCache {
     this.#crossSlot.run({
       keys: list.flatMap(keysOf),
       ack: strongestAck(list),
-      requester: list[0]?.requester ?? null,
+      requester: requesterOf(list),
       room,
       timing: list[0]?.timing ?? null,
       run: (entries) => {

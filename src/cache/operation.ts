@@ -558,6 +558,11 @@ export function returnsValue({ code, flags }: Operation): boolean {
   return (flags & Flag.WantOld) !== 0 || (ROWS[code]?.returnsValue === true && (flags & Flag.NoValue) === 0)
 }
 
+/** The client of a transaction. Its first operations may be requirements, which have none. */
+export function requesterOf(operations: readonly Operation[]): Requester | null {
+  return operations.find(({ requester }) => requester !== null)?.requester ?? null
+}
+
 function row(name: string, properties: Partial<OperationRow>): OperationRow {
   const defaults = {
     writes: true,

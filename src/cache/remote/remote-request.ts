@@ -17,6 +17,7 @@ import {
   type Outcome,
   operationRow,
   type Requester,
+  requesterOf,
   returnsValue,
 } from '../operation.ts'
 import type { ResponseRoom } from '../response-room.ts'
@@ -89,8 +90,8 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
     slot,
     bytes: list.reduce((sum, operation) => sum + operation.bytes, 0),
     timing: first?.timing ?? null,
-    requester: first?.requester ?? null,
-    room: first?.room ?? null,
+    requester: requesterOf(list),
+    room: (kind === CallKind.Operation ? first : list.find(returnsValue))?.room ?? null,
     writes: list.some(({ code }) => operationRow(code)?.writes),
     possiblyApplied: false,
     encode: (patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter) =>

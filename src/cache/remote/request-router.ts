@@ -238,7 +238,12 @@ export class RequestRouter {
     }
   }
 
-  #executeNow({ request, remote, deadlineMs }: Pending): void {
+  #executeNow({ request, remote, deadlineMs, waited }: Pending): void {
+    // Queued transactions and scripts reserve nothing, and would all produce their results at once.
+    if (waited && remote !== null && remote.kind !== CallKind.Operation && remote.room?.take(UNKNOWN_BYTES) === false) {
+      this.runWithRoom(remote, UNKNOWN_BYTES)
+      return
+    }
     if (remote !== null) this.#counters.localTotal++
     const nowMs = this.#context.clock.now()
     request.timing?.enter('execute', nowMs)
@@ -263,13 +268,14 @@ export class RequestRouter {
     let left = true
     const sentMs = this.#context.hybrid.sentMs()
     const writer = new ByteWriter(256)
-    const message = request.encode(leftMs, sentMs, this.responseWindow(name).heardBytes, writer)
+    const { heardBytes } = this.responseWindow(name)
+    const message = request.encode(leftMs, sentMs, heardBytes, writer)
     this.#context.calls.call(name, request.kind, message, leftMs, (failure, body) => {
       // During this call.
       if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
       if (failure === 'lost') request.lostSince?.(sentMs)
       if (left && request.writes) this.#replicaReads.written(request.slot)
-      if (body !== null) this.#answered(pending, request, body, name)
+      if (body !== null) this.#answered(pending, request, body, name, heardBytes)
       else this.#failed(pending, request, failure, name)
       // Last, because a malformed response throws and is then reported as lost.
       this.#windows.leave(name, request.bytes)
@@ -307,7 +313,7 @@ export class RequestRouter {
     this.#enqueue(pending)
   }
 
-  #answered(pending: Pending, request: RemoteRequest, body: Buffer, name: string): void {
+  #answered(pending: Pending, request: RemoteRequest, body: Buffer, name: string, heardBytes: number): void {
     const reader = new ByteReader(body)
     const response = reader.u8()
     if (response === ResponseStatus.Done) {
@@ -319,8 +325,11 @@ export class RequestRouter {
     } else if (response === ResponseStatus.NoRoom) {
       this.runWithRoom(request, reader.u32())
     } else if (response === ResponseStatus.WindowFull) {
-      this.responseWindow(name).heardBytes = reader.u48()
-      this.runWithRoom(request, UNKNOWN_BYTES)
+      const sentBytes = reader.u48()
+      this.responseWindow(name).heardBytes = sentBytes
+      // With the same count, the earlier results still wait for a replica or the disk.
+      if (sentBytes === heardBytes) this.#enqueue(pending)
+      else this.runWithRoom(request, UNKNOWN_BYTES)
     } else {
       this.#refused(pending, KNOWN_TERM.read(reader))
     }

@@ -346,6 +346,7 @@ export class Dispatcher {
       isExec: true,
       adapt: (operation) => {
         adaptTo(this.#session, operation, false, this.#cache)
+        if (queue.writes) operation.requester = this.#session
         if (queue.writes || watches.length > 0) operation.maxStaleMs = 0
       },
       gone: () => this.#closed,
