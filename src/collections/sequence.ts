@@ -282,6 +282,11 @@ export class Sequence {
     const { buffer } = this.#collection
     const length = end - start
     const more = length - this.itemBytes
+    // A leaf with a single item cannot be divided. It gets room for further growth.
+    if (more > 0 && !this.#fits(more) && this.#itemsOf(this.#leaf) === 1 && source !== buffer) {
+      this.#grow(more)
+      this.#read()
+    }
     if (more <= 0 || this.#fits(more)) {
       if (more !== 0) {
         buffer.copyWithin(this.#next + more, this.#next, this.#leafEnd)
