@@ -72,9 +72,15 @@ const TYPES: Readonly<Record<string, Type>> = {
     remove: (_, text) => ['ZREM', KEY, text],
   },
   stream: streamOf((text) => ['data', text.slice(4)]),
-  // Valkey stores the names once for many entries, and Jackdaw in each one.
   'stream of 4 fields': streamOf((text) =>
     [0, 1, 2, 3].flatMap((i) => [`field${i}`, text.slice(0, Math.max(1, text.length / 4 - 6))]),
+  ),
+  // Valkey stores integers in binary form.
+  'stream of numbers': streamOf((text) =>
+    Array.from({ length: Math.ceil(text.length / 22) }, (_, i) => [
+      `measurement${i}`,
+      String(1_767_225_600_123 % 10 ** (1 + ((i * 12) % 13))),
+    ]).flat(),
   ),
 }
 

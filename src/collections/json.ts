@@ -14,6 +14,7 @@ import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import { formatStreamId } from '../model/stream-id.ts'
 import { Collection } from './collection.ts'
 import { StringReader } from './item-encoding.ts'
+import { Stream } from './streams/stream.ts'
 
 const collection = new Collection()
 
@@ -23,8 +24,10 @@ export function showAsJson(entry: Entry): Entry {
   if (!isCollection(kind)) return entry
   const { items } = collection.open(value, valueStart, valueEnd)
   const parts: string[] = []
-  // The first item of a stream is no entry.
-  for (let more = items.seek(kind === ValueKind.Stream ? 1 : 0); more; more = items.next()) parts.push(itemText())
+  if (kind === ValueKind.Stream) {
+    const stream = new Stream().open(collection)
+    for (let more = stream.first(); more; more = stream.next()) parts.push(entryText(stream))
+  } else for (let more = items.first(); more; more = items.next()) parts.push(itemText())
   entry.kind = ValueKind.Json
   return entry.setValue(Buffer.from(kind === ValueKind.Hash ? `{${parts.join()}}` : `[${parts.join()}]`))
 }
@@ -37,13 +40,14 @@ function itemText(): string {
       return `${JSON.stringify(buffer.toString('utf8', keyStart, keyEnd))}:${text(buffer, valueStart, valueEnd)}`
     case ValueKind.SortedSet:
       return `{"member":${text(buffer, keyStart, keyEnd)},"score":${scoreText(buffer.readDoubleLE(valueStart))}}`
-    case ValueKind.Stream: {
-      const fields = new StringReader(buffer, valueStart, valueEnd).all().map((word) => text(word, 0, word.length))
-      return `{"id":"${formatStreamId(buffer, keyStart)}","fields":[${fields.join()}]}`
-    }
     default:
       return text(buffer, keyStart, keyEnd)
   }
+}
+
+function entryText({ entry }: Stream): string {
+  const fields = new StringReader(entry.fields()).all().map((word) => text(word, 0, word.length))
+  return `{"id":"${formatStreamId(entry.id)}","fields":[${fields.join()}]}`
 }
 
 function text(buffer: Buffer, start: number, end: number): string {

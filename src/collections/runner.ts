@@ -16,7 +16,7 @@ import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
 import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
 import { SORTED_SET_COMMANDS, type SortedSetCommand } from './sorted-sets.ts'
-import { STREAM_COMMANDS, type StreamCommand } from './streams.ts'
+import { STREAM_COMMANDS, type StreamCommand } from './streams/entry-commands.ts'
 
 /** The first byte of a command. The groups have no value in common. */
 export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand | StreamCommand

@@ -7,6 +7,7 @@ import {
   MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
+  Stream,
   StreamCommand,
   TrimBy,
 } from '../../src/collections/index.ts'
@@ -59,7 +60,7 @@ const TYPES: Readonly<Record<string, Type>> = {
     add: (stored, _, text) => stored.run(StreamCommand.Add, '', ...byLength(1e9), 'f', text),
     remove: (stored, i) => stored.run(StreamCommand.Delete, streamId(0n, BigInt(i + 1))),
     exchange: (stored, _, text) =>
-      stored.run(StreamCommand.Add, '', ...byLength(stored.runner.collection.length - 1), 'f', text),
+      stored.run(StreamCommand.Add, '', ...byLength(new Stream().open(stored.runner.collection).length), 'f', text),
   },
 }
 
@@ -91,7 +92,7 @@ for (const [name, { overhead, add, remove, exchange }] of Object.entries(TYPES))
     const text = (i: number): string => textOf(i, 400_000)
     let items = 0
     while (items < 200 && add(stored, items, text(items)) === null) items++
-    assert.ok(items * 400_000 > 0.97 * MAX_COLLECTION_BYTES && stored.bytes <= MAX_COLLECTION_BYTES, `${items} items`)
+    assert.ok(items * 400_000 > 0.95 * MAX_COLLECTION_BYTES && stored.bytes <= MAX_COLLECTION_BYTES, `${items} items`)
     stored.copies = 0
     const before = Buffer.from(stored.value as Buffer)
     assert.equal(add(stored, items, text(items)), 'COLLECTION_TOO_LARGE')
@@ -104,6 +105,26 @@ for (const [name, { overhead, add, remove, exchange }] of Object.entries(TYPES))
     assert.equal(stored.copies, 0)
   })
 }
+
+test('entries of a stream share their names, and numbers take half their length', () => {
+  const stored = new StoredCollection()
+  for (let i = 0; i < 5000; i++) {
+    const fields = ['created_at_ms', String(1_767_225_600_000 + i), 'temperature_celsius', '-12.5', 'state', 'ok']
+    stored.run(StreamCommand.Add, '', ...byLength(1e9), ...fields)
+  }
+  assert.ok(stored.bytes < 5000 * 25, `${stored.bytes} bytes`)
+})
+
+test('the limit of a stream counts the names of each entry, because a reply repeats them', () => {
+  const stored = new StoredCollection()
+  const add = (length: number): ErrorCode | null =>
+    stored.run(StreamCommand.Add, '', ...byLength(length), 'n'.repeat(3000), 'v')
+  let entries = 0
+  while (entries < 20_000 && add(1e9) === null) entries++
+  assert.ok(entries * 3000 < MAX_COLLECTION_BYTES && stored.bytes < MAX_COLLECTION_BYTES / 20, `${entries} entries`)
+  for (let i = 0; i < 300; i++) assert.equal(add(entries), null)
+  assert.equal(add(entries + 1), 'COLLECTION_TOO_LARGE')
+})
 
 test('a hash that one command creates has no unused bytes, wherever its long field is', () => {
   for (const dataBytes of [2000, 10_000]) {

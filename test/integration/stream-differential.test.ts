@@ -84,7 +84,10 @@ class StreamCommands {
   }
 
   #fields(): string[] {
-    const word = (): string => 'x'.repeat(this.#below(this.#below(100) === 0 ? 3000 : 20))
+    const word = (): string =>
+      pick(this.#random, ['x', '7', '-0.19/']).repeat(this.#below(this.#below(100) === 0 ? 3000 : 20))
+    // Most entries have the same names.
+    if (this.#below(3) > 0) return ['first', word(), '2', word()]
     return Array.from({ length: 2 + 2 * this.#below(3) }, word)
   }
 

@@ -38,7 +38,7 @@ const ALL = Number.MAX_SAFE_INTEGER
 const DEFAULT_LIMIT = 10_000
 
 interface WriteOptions {
-  /** The arguments for `collections/streams.ts`. */
+  /** The arguments for `StreamCommand.Trim`. */
   readonly trim: readonly (Buffer | number | bigint)[]
   readonly mayCreate: boolean
   /** For XADD: the ID, and the argument after it. */

@@ -13,10 +13,10 @@ import {
   createCollection,
   HashCommand,
   ListCommand,
-  lastIdOf,
   MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
+  Stream,
   StreamCommand,
   StringReader,
   writeDouble,
@@ -100,16 +100,13 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
     writer = newWriter().raw(rest)
   }
   if (kind === ValueKind.Stream) {
-    const stream = new Collection().open(value, valueStart, valueEnd)
-    const { items } = stream
-    const lastId = lastIdOf(stream)
-    writeLength(writer, stream.length - 1)
-    while (items.next()) {
-      const fields = new StringReader(value, items.valueStart, items.valueEnd).all()
-      writeStreamNode(writer, value.subarray(items.keyStart, items.keyEnd), fields)
+    const stream = new Stream().open(new Collection().open(value, valueStart, valueEnd))
+    writeLength(writer, stream.length)
+    for (let more = stream.first(); more; more = stream.next()) {
+      writeStreamNode(writer, stream.entry.id, new StringReader(stream.entry.fields()).all())
       if (writer.length >= PART_BYTES) yield* fullParts()
     }
-    writeStreamEnd(writer, stream.length - 1, lastId)
+    writeStreamEnd(writer, stream.length, stream.lastId)
   } else if (isCollection(kind)) {
     const { buffer, items, length } = new Collection().open(value, valueStart, valueEnd)
     writeLength(writer, length)

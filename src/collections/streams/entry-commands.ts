@@ -1,0 +1,202 @@
+/**
+ * Commands on the entries of streams. In arguments and results, an entry is two strings: its ID,
+ * and its fields and their values as strings. An ID has 16 bytes: milliseconds and a sequence
+ * number, both big-endian, so the order of the bytes is that of the entries.
+ *
+ * A trim is three arguments: a `TrimBy`, its threshold, and the most entries to remove.
+ */
+import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'
+import type { ErrorCode } from '../../model/errors.ts'
+import { ValueKind } from '../../model/item.ts'
+import { EventCode } from '../../model/key-event.ts'
+import { MAX_ID_PART, STREAM_ID_BYTES, streamId } from '../../model/stream-id.ts'
+import { type Call, type CollectionCommand, readRow, writeRow } from '../call.ts'
+import { type StringReader, writeString } from '../item-encoding.ts'
+import { mostBytesOf, plainBytesOf } from './node.ts'
+import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './stream.ts'
+
+export const StreamCommand = codes('StreamCommand', {
+  /**
+   * Adds an entry: its ID, a trim, and the fields with their values. The ID may be only its
+   * milliseconds, or empty for the present time. Returns the whole ID.
+   */
+  Add: 110,
+  /** Like `Add`, but returns nothing if the stream does not exist. */
+  Extend: 111,
+  /** Removes the first entries: a trim. `count`: removed entries. */
+  Trim: 112,
+  /** Removes the entries with these IDs. `count`: removed entries. */
+  Delete: 113,
+  /** `count`: the number of entries. */
+  Length: 114,
+  /** Returns entries: the lowest ID, the highest ID, their limit. `count`: 1 if the key exists. */
+  Range: 115,
+  /** Like `Range`, from the highest ID down. */
+  ReverseRange: 116,
+  /** Returns the highest ID so far. */
+  LastId: 117,
+  /** Creates a stream: the highest ID so far, and all entries in order. */
+  Create: 118,
+})
+export type StreamCommand = CodeOf<typeof StreamCommand>
+
+/** A trim keeps a number of entries, or those from an ID on. */
+export const TrimBy = codes('TrimBy', { Length: 0, Id: 1 })
+
+const stream = new Stream()
+
+/** Completes the given ID, which must be above `last`. */
+function idAfter(last: Buffer, given: Buffer, nowMs: number): Buffer | ErrorCode {
+  const lastMs = last.readBigUInt64BE(0)
+  const lastSequence = last.readBigUInt64BE(8)
+  const isFull = lastSequence === MAX_ID_PART
+  if (isFull && lastMs === MAX_ID_PART) return 'STREAM_EXHAUSTED'
+  if (given.length === STREAM_ID_BYTES) return given.compare(last) > 0 ? given : 'STREAM_ID_TOO_SMALL'
+  const ms = given.length === 0 ? BigInt(Math.floor(nowMs)) : given.readBigUInt64BE(0)
+  if (ms > lastMs) return streamId(ms, 0n)
+  if (given.length > 0 && (ms < lastMs || isFull)) return 'STREAM_ID_TOO_SMALL'
+  return isFull ? streamId(lastMs + 1n, 0n) : streamId(lastMs, lastSequence + 1n)
+}
+
+function add(call: Call): ErrorCode | null {
+  const { args, collection } = call
+  const given = args.bytes()
+  if (![0, STREAM_ID_BYTES / 2, STREAM_ID_BYTES].includes(given.length)) return 'INTERNAL'
+  const id = idAfter(stream.open(collection).lastId, given, call.nowMs)
+  if (typeof id === 'string') return id
+  call.add(id, 0, id.length)
+  // Replicas have another time.
+  if (given.length === 0) call.effect = Buffer.concat([Buffer.of(StreamCommand.Add), call.results.view(), args.rest()])
+  const trim = readTrim(args)
+  const fields = args.rest()
+  // The trim comes first, so that only the trimmed stream has to fit. It may include the new entry.
+  const trimmed = trimmedCount(trim, id)
+  const removed = Math.min(trimmed, stream.length)
+  const isKept = trimmed === removed
+  let bytes = (isKept ? mostBytesOf(fields.length) : 0) + (collection.length === 0 ? HEAD_BYTES : 0)
+  let plainBytes = stream.plainBytes + (isKept ? plainBytesOf(fields) : 0)
+  if (removed > 0 && (plainBytes > MAX_PLAIN_BYTES || !collection.hasRoom(1, bytes))) {
+    const freed = stream.sizeOfFirst(removed)
+    bytes -= freed.bytes
+    plainBytes -= freed.plainBytes
+  }
+  if (plainBytes > MAX_PLAIN_BYTES) return 'COLLECTION_TOO_LARGE'
+  collection.edit(collection.length === 0 ? 2 : 1, bytes)
+  stream.removeFirst(removed)
+  if (isKept) stream.append(id, fields)
+  id.copy(stream.lastId)
+  stream.save()
+  if (trimmed > 0) call.event = EventCode.StreamAddAndTrim
+  call.changed = true
+  return null
+}
+
+interface Trim {
+  readonly threshold: number | Buffer
+  readonly limit: number
+}
+
+function readTrim(args: StringReader): Trim {
+  const threshold = args.integer() === TrimBy.Id ? args.bytes() : args.integer()
+  return { threshold, limit: args.integer() }
+}
+
+/** The number of entries that a trim removes, after one with the ID `added` has been added. */
+function trimmedCount({ threshold, limit }: Trim, added: Buffer | null): number {
+  const length = stream.length + (added === null ? 0 : 1)
+  if (typeof threshold === 'number') return Math.max(0, Math.min(limit, length - threshold))
+  if (added !== null && compareIds(added, threshold) < 0) return Math.min(limit, length)
+  let count = 0
+  let more = stream.first()
+  for (; more && count < limit && compareIds(stream.entry.id, threshold) < 0; more = stream.next()) count++
+  return count
+}
+
+function trimEntries(call: Call): null {
+  stream.open(call.collection)
+  call.count = trimmedCount(readTrim(call.args), null)
+  if (call.count === 0) return null
+  call.collection.edit(0, 0)
+  stream.removeFirst(call.count)
+  stream.save()
+  call.changed = true
+  return null
+}
+
+function removeEntries(call: Call): null {
+  const { args, collection } = call
+  stream.open(collection)
+  for (const id of args.all()) {
+    if (!stream.find(id)) continue
+    if (call.count++ === 0) {
+      collection.edit(0, 0)
+      // A small collection has moved.
+      stream.find(id)
+    }
+    stream.remove()
+  }
+  call.changed = call.count > 0
+  if (call.changed) stream.save()
+  return null
+}
+
+function range({ args, collection, results }: Call, isReversed: boolean): void {
+  const low = args.bytes()
+  const high = args.bytes()
+  const { entry } = stream.open(collection)
+  let left = args.integer()
+  const visit = (): boolean => {
+    if (left-- <= 0 || (isReversed ? compareIds(entry.id, low) < 0 : compareIds(entry.id, high) > 0)) return false
+    writeString(results, entry.id)
+    writeString(results, entry.fields())
+    return true
+  }
+  if (isReversed) stream.visitBackwards(high, visit)
+  else for (let more = stream.seek(low); more && visit(); ) more = stream.next()
+}
+
+function rangeRow(isReversed: boolean): CollectionCommand {
+  return readRow(ValueKind.Stream, (call) => {
+    call.count = Math.min(1, call.collection.length)
+    range(call, isReversed)
+    return null
+  })
+}
+
+function create(call: Call): ErrorCode | null {
+  const { args, collection } = call
+  const last = args.bytes()
+  if (collection.length > 0 || last.length !== STREAM_ID_BYTES) return 'INTERNAL'
+  const entries = args.count() >>> 1
+  collection.edit(1 + entries, HEAD_BYTES + entries * mostBytesOf(0) + mostBytesOf(args.remainingBytes))
+  stream.open(collection)
+  for (let previous = LOWEST_ID; args.hasMore; ) {
+    const id = args.bytes()
+    if (id.length !== STREAM_ID_BYTES || id.compare(previous) <= 0 || id.compare(last) > 0) return 'INTERNAL'
+    stream.append(id, args.bytes())
+    previous = id
+  }
+  if (stream.plainBytes > MAX_PLAIN_BYTES) return 'COLLECTION_TOO_LARGE'
+  last.copy(stream.lastId)
+  stream.save()
+  call.changed = true
+  return null
+}
+
+export const STREAM_COMMANDS = tableOf(StreamCommand, {
+  Add: writeRow(ValueKind.Stream, EventCode.StreamAdd, add),
+  Extend: writeRow(ValueKind.Stream, EventCode.StreamAdd, (call) => (call.collection.length === 0 ? null : add(call))),
+  Trim: writeRow(ValueKind.Stream, EventCode.StreamTrim, trimEntries),
+  Delete: writeRow(ValueKind.Stream, EventCode.StreamDelete, removeEntries),
+  Length: readRow(ValueKind.Stream, (call) => {
+    call.count = stream.open(call.collection).length
+    return null
+  }),
+  Range: rangeRow(false),
+  ReverseRange: rangeRow(true),
+  LastId: readRow(ValueKind.Stream, (call) => {
+    writeString(call.results, stream.open(call.collection).lastId)
+    return null
+  }),
+  Create: writeRow(ValueKind.Stream, EventCode.StreamAdd, create),
+})

@@ -1,0 +1,212 @@
+/**
+ * Stream: the entries of a stream in a collection. Its items are in the order of their keys, whose
+ * first byte is a `Section`.
+ *
+ *     head   no further key   highest ID so far | u32 entries | u32 sum of their plain sizes
+ *     node   base ID          see `node.ts`
+ *
+ * Because of the head, a stream without entries still exists, as in Redis, and never repeats an ID.
+ * Methods that change the stream must follow `Collection.edit`, and `save` must follow them.
+ */
+import { ByteWriter, compareBytes } from '../../lib/bytes.ts'
+import { codes } from '../../lib/codes.ts'
+import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
+import { type Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
+import { writeString } from '../item-encoding.ts'
+import { plainBytesOf, StreamNode, writeNode } from './node.ts'
+
+const Section = codes('Section', { Head: 0, Node: 255 })
+
+/**
+ * The limit for the plain sizes of all entries. Replies and exports repeat the names in each entry,
+ * and must fit into a message. The margin is for the nodes, so this limit is reached first.
+ */
+export const MAX_PLAIN_BYTES: number = MAX_COLLECTION_BYTES - 2 * 1024 * 1024
+/** At least the size of the head as an item. */
+export const HEAD_BYTES = 32
+export const LOWEST_ID: Buffer = Buffer.alloc(STREAM_ID_BYTES)
+
+const HEAD_KEY = Buffer.of(Section.Head)
+const nodeKey = Buffer.alloc(1 + STREAM_ID_BYTES, Section.Node)
+const value = new ByteWriter()
+const item = new ByteWriter()
+
+export class Stream {
+  /** At the present entry. */
+  readonly entry: StreamNode = new StreamNode()
+  /** The highest ID so far. */
+  readonly lastId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
+  length = 0
+  plainBytes = 0
+  collection!: Collection
+
+  open(collection: Collection): this {
+    const { buffer, items } = collection
+    const exists = items.first()
+    this.collection = collection
+    if (exists) buffer.copy(this.lastId, 0, items.valueStart, items.valueStart + STREAM_ID_BYTES)
+    else this.lastId.fill(0)
+    this.length = exists ? buffer.readUInt32BE(items.valueStart + STREAM_ID_BYTES) : 0
+    this.plainBytes = exists ? buffer.readUInt32BE(items.valueStart + STREAM_ID_BYTES + 4) : 0
+    return this
+  }
+
+  /** Writes the head. */
+  save(): void {
+    const { items } = this.collection
+    value.reset()
+    value.raw(this.lastId).u32(this.length).u32(this.plainBytes)
+    encodeItem(HEAD_KEY)
+    if (items.first() && this.#section === Section.Head) items.replace(item.buffer, 0, item.length)
+    else items.insert(item.buffer, 0, item.length)
+  }
+
+  first(): boolean {
+    return this.seek(LOWEST_ID)
+  }
+
+  /** Moves to the first entry from `id` on. Returns false if there is none. O(log N). */
+  seek(id: Buffer): boolean {
+    if (!this.#seekNode(id) && !this.#nextNode()) return false
+    while (this.next()) if (compareIds(this.entry.id, id) >= 0) return true
+    return false
+  }
+
+  /** Moves to the entry with this ID, if there is one. */
+  find(id: Buffer): boolean {
+    return this.seek(id) && compareIds(this.entry.id, id) === 0
+  }
+
+  next(): boolean {
+    return this.entry.next() || (this.#nextNode() && this.entry.next())
+  }
+
+  /** Moves from the last entry up to `id` towards the first one, while `visit` returns true. */
+  visitBackwards(id: Buffer, visit: () => boolean): void {
+    const { entry } = this
+    for (let more = this.#seekNode(id); more; more = this.collection.items.previous() && this.#openNode()) {
+      const positions: number[] = []
+      while (entry.next() && compareIds(entry.id, id) <= 0) positions.push(entry.at)
+      for (const at of positions.reverse()) {
+        entry.moveTo(at)
+        if (!visit()) return
+      }
+    }
+  }
+
+  /** Adds an entry after all others. `fields` has its names and values as strings. */
+  append(id: Buffer, fields: Buffer): void {
+    const { items } = this.collection
+    value.reset()
+    if (this.length > 0 && items.last() && this.#openNode() && this.entry.writeWith(value, id, fields))
+      this.#replaceNode()
+    else {
+      writeNode(value, id, fields)
+      id.copy(nodeKey, 1)
+      encodeItem(nodeKey)
+      items.end()
+      items.insert(item.buffer, 0, item.length)
+      value.recycle()
+      item.recycle()
+    }
+    this.length++
+    this.plainBytes += plainBytesOf(fields)
+  }
+
+  /** Removes the present entry. */
+  remove(): void {
+    if (this.entry.entries > 1) this.#removeInNode(1)
+    else {
+      this.length--
+      this.plainBytes -= this.entry.plainBytes
+      this.collection.items.remove()
+    }
+  }
+
+  /** What `removeFirst` would free: bytes of the items at least, and the plain size. */
+  sizeOfFirst(count: number): { readonly bytes: number; readonly plainBytes: number } {
+    const { entry } = this
+    const { rest, bytes, plainBytes } = this.#skipNodes(count)
+    if (rest === 0) return { bytes, plainBytes }
+    const { valueStart, valueEnd } = this.collection.items
+    value.reset()
+    entry.next()
+    const more = entry.writeWithout(value, rest)
+    return { bytes: bytes + valueEnd - valueStart - value.length, plainBytes: plainBytes + more }
+  }
+
+  /** Removes the first `count` entries, which must exist. */
+  removeFirst(count: number): void {
+    if (count === 0) return
+    const { nodes, rest, plainBytes } = this.#skipNodes(count)
+    if (nodes > 0) {
+      this.first()
+      this.collection.items.remove(nodes)
+      this.length -= count - rest
+      this.plainBytes -= plainBytes
+    }
+    if (rest > 0 && this.first()) this.#removeInNode(rest)
+  }
+
+  /** Moves behind the nodes that are wholly among the first `count` entries, and sums them up. */
+  #skipNodes(count: number): { nodes: number; rest: number; bytes: number; plainBytes: number } {
+    const { entry } = this
+    const sum = { nodes: 0, rest: count, bytes: 0, plainBytes: 0 }
+    this.#seekNode(LOWEST_ID)
+    while (sum.rest > 0 && this.#nextNode() && entry.entries <= sum.rest) {
+      sum.nodes++
+      sum.rest -= entry.entries
+      sum.bytes += this.collection.items.itemBytes
+      sum.plainBytes += entry.plainBytes
+    }
+    return sum
+  }
+
+  #removeInNode(count: number): void {
+    value.reset()
+    this.plainBytes -= this.entry.writeWithout(value, count)
+    this.length -= count
+    this.#replaceNode()
+  }
+
+  #replaceNode(): void {
+    const { buffer, items } = this.collection
+    buffer.copy(nodeKey, 0, items.keyStart, items.keyEnd)
+    encodeItem(nodeKey)
+    items.replace(item.buffer, 0, item.length)
+  }
+
+  /** Opens the last node whose base ID is at most `id`. Else moves to the item before all nodes. */
+  #seekNode(id: Buffer): boolean {
+    const { buffer, items } = this.collection
+    id.copy(nodeKey, 1)
+    items.seekFirst(() => compareBytes(buffer, items.keyStart, items.keyEnd, nodeKey, 0, nodeKey.length) <= 0)
+    return items.previous() && this.#openNode()
+  }
+
+  #nextNode(): boolean {
+    return this.length > 0 && this.collection.items.next() && this.#openNode()
+  }
+
+  #openNode(): boolean {
+    const { buffer, items } = this.collection
+    if (this.#section !== Section.Node) return false
+    this.entry.open(buffer, items.keyStart + 1, items.valueStart, items.valueEnd)
+    return true
+  }
+
+  get #section(): number | undefined {
+    return this.collection.buffer[this.collection.items.keyStart]
+  }
+}
+
+export function compareIds(one: Buffer, other: Buffer): number {
+  return compareBytes(one, 0, STREAM_ID_BYTES, other, 0, STREAM_ID_BYTES)
+}
+
+/** Makes `item` the key with `value`. */
+function encodeItem(key: Buffer): void {
+  item.reset()
+  writeString(item, key)
+  writeString(item, value.buffer, 0, value.length)
+}
