@@ -233,8 +233,8 @@ export interface LocalKeys {
   randomKey(): Buffer | null
 
   /**
-   * Visits the keys with a prefix in byte order, until `visit` returns false. The entry is valid
-   * during the call. O(keys with the prefix).
+   * Visits the keys with a prefix in any order, until `visit` returns false. The entry is valid
+   * during the call. O(keys with the prefix), or O(keys) until the search index is complete.
    */
   visit(prefix: Buffer, visit: (entry: Entry) => boolean): void
 

@@ -7,6 +7,8 @@ import { randomFillSync } from 'node:crypto'
 export interface Random {
   /** Uniform in [0, 1). */
   next(): number
+  /** A cheaper generator for hot paths, if there is one. Its numbers are predictable. */
+  readonly fast?: Random
 }
 
 /** Returns an integer in [0, below). `below` must be at least 1. */
@@ -60,6 +62,7 @@ const POOL_WORDS = 1024
 export class SystemRandom implements Random {
   readonly #pool = new Uint32Array(POOL_WORDS)
   #used = POOL_WORDS
+  readonly fast: Random = new SeededRandom(this.next() * 2 ** 32)
 
   next(): number {
     if (this.#used === POOL_WORDS) {

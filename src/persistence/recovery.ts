@@ -58,8 +58,6 @@ const MAX_BATCH_BYTES = 128 * 1024 * 1024
 /** A header is shorter. */
 const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
-/** Memory outside the store that `endLoad` needs for each entry. */
-const SORT_BYTES = 20
 /**
  * Memory above the limit, if entries are refused otherwise. A store that was full needs it: it had
  * used its reserve, and its indexes get another shape.
@@ -83,8 +81,6 @@ export interface RecoveredStore {
   stats(): Readonly<Record<StoreFigure, number>>
   sweep(nowMs: number, maxSteps: number, mayDrop: () => boolean): boolean
   setMaxMemory(bytes: number): void
-  beginLoad(): void
-  endLoad(): void
   invalidate(rule: InvalidationRule, nowMs: number): boolean
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
 }
@@ -220,9 +216,7 @@ export class Recovery {
       this.#isFull = false
       this.#damaged.clear()
       this.#copies = []
-      store.beginLoad()
       yield* readFiles()
-      store.endLoad()
       if (!this.#isFull) {
         const mayHaveLost: boolean = !usesLogTime && this.#missesEntry && store.stats().expiredTotal > expiredTotal
         usesLogTime ||= mayHaveLost
@@ -283,7 +277,7 @@ export class Recovery {
       part.copyWithin(0, end)
       position += end
       length -= end
-      this.#limitSorting()
+      garbage.report(READ_BYTES)
     }
     if (this.#isFull || intactBytes === size) return
     if (length > 0) this.#skip(file, length)
@@ -308,13 +302,6 @@ export class Recovery {
     this.#buffer = Buffer.allocUnsafeSlow(BATCH_HEADER_BYTES + batchBytes(smaller, 0) + READ_BYTES)
     smaller.copy(this.#buffer)
     garbage.report(smaller.length)
-  }
-
-  /** Builds the sorted indexes while the memory for that is still within the limit. */
-  #limitSorting(): void {
-    const { allocatedBytes, entries, tombstones, maxBytes } = this.#store.stats()
-    if (allocatedBytes + (entries + tombstones) * SORT_BYTES > maxBytes) this.#store.endLoad()
-    garbage.report(READ_BYTES)
   }
 
   /**

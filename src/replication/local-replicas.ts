@@ -193,6 +193,10 @@ export class LocalReplicas implements ReceiverEvents {
     this.#parts.rules.invalidate(rule)
   }
 
+  keepIndexes(indexes: number): void {
+    this.#context.store.keepIndexes(indexes, this.#context.hybrid.physicalMs())
+  }
+
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void {
     const { table } = this.#context
     receiver.streamedSlots.removeAll(slots)

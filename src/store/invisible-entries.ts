@@ -2,14 +2,16 @@
  * Invisible entries: finds the entries that a new rule has made invisible, so that the store can
  * remove them in small steps.
  *
- * The sorted index finds them by their prefix. Meanwhile, `Indexes.invisible` has the prefix, and
- * reads compare its entries with the rules. A slot whose digest is needed is cleaned first, because
- * other members may have removed more or fewer entries.
+ * The sorted index finds them by their prefix. Without that index, all entries are examined.
+ * Meanwhile, `Indexes.invisible` has the prefix, and reads compare its entries with the rules. A
+ * slot whose digest is needed is cleaned first, because other members may have removed more or
+ * fewer entries.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { BELOW_DATABASE_0 } from '../model/stored-key.ts'
 import type { Indexes } from './indexes/indexes.ts'
+import { TableCursor } from './indexes/table-cursor.ts'
 
 /** Smaller steps would sort the same leaf of the index again and again. */
 const MIN_STEPS = 256
@@ -18,11 +20,15 @@ export class InvisibleEntries {
   readonly #indexes: Indexes
   /** The first key with the first prefix of `Indexes.invisible` that was not examined yet. */
   #from: Buffer | null = null
+  readonly #cursor: TableCursor
+  /** The number of prefixes that the present pass over all entries is for. 0: there is no pass. */
+  #passPrefixes = 0
   /** By slot: 1 if it has no invisible entries. */
   readonly #isClean = new Uint8Array(SLOT_COUNT)
 
   constructor(indexes: Indexes) {
     this.#indexes = indexes
+    this.#cursor = new TableCursor(indexes.tables)
   }
 
   /** A rule has made entries with this prefix invisible. */
@@ -38,7 +44,8 @@ export class InvisibleEntries {
     const { invisible, records } = this.#indexes
     const [prefix] = invisible
     if (prefix === undefined) return []
-    const { forward } = this.#indexes
+    const { forward } = this.#indexes.search
+    if (forward === null || this.#passPrefixes > 0) return this.#nextOfAll(Math.max(steps, MIN_STEPS))
     const found: number[] = []
     const isInvalidated = (address: number): boolean => this.#indexes.isInvalidated(address)
     const stoppedAt = forward.scan(
@@ -62,6 +69,23 @@ export class InvisibleEntries {
     return found
   }
 
+  #nextOfAll(steps: number): readonly number[] {
+    const { invisible } = this.#indexes
+    this.#passPrefixes ||= invisible.length
+    const found = this.#cursor.next(steps).filter((address) => this.#indexes.isInvalidated(address))
+    if (this.#cursor.isAtEnd) {
+      invisible.splice(0, this.#passPrefixes)
+      this.#endPass()
+    }
+    return found
+  }
+
+  #endPass(): void {
+    this.#passPrefixes = 0
+    this.#cursor.rewind()
+    this.#from = null
+  }
+
   /** The addresses of the invisible entries of a slot, which must be removed now. */
   inSlot(slot: number): readonly number[] {
     if (this.#indexes.invisible.length === 0 || this.#isClean[slot] === 1) return []
@@ -77,7 +101,7 @@ export class InvisibleEntries {
   /** The store was cleared. */
   clear(): void {
     this.#indexes.invisible.length = 0
-    this.#from = null
+    this.#endPass()
   }
 }
 

@@ -109,6 +109,14 @@ export const SWEEP_INTERVAL_MS = 100
 /** The longest time that requests wait for a sweep. Higher: less overhead, longer waits. */
 export const SWEEP_SLICE_MS = 2
 
+// Searches.
+
+/**
+ * A search index is dropped after this time without a use. Higher: new keys stay slower for longer
+ * after a search. Lower: rare searches wait for their index more often.
+ */
+export const UNUSED_INDEX_MS = 3_600_000
+
 // Flushes and invalidations.
 
 /**

@@ -6,7 +6,7 @@
  *   indexes. Together with small tables outside it, this is `allocatedBytes`, which stays below
  *   `maxMemoryBytes`, except to complete an atomic unit, or until other primaries have evicted.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
- * - Searches by prefix and suffix: two sorted indexes (`sorted-index.ts`, `key-search.ts`).
+ * - Searches by prefix and suffix: two sorted indexes (`search-indexes.ts`, `key-search.ts`).
  * - Overwrites: in place if the new record fits, else in a new block.
  * - Eviction: approximate, by sampling (`eviction-policy.ts`, `evictor.ts`).
  * - Expiry: expired entries and old tombstones are found by time (`expiry-wheel.ts`, `sweeper.ts`).
@@ -46,6 +46,7 @@ import { BatchLookup } from './indexes/batch-lookup.ts'
 import { FIXED_BYTES, INDEX_BYTES, Indexes } from './indexes/indexes.ts'
 import { KeySearch } from './indexes/key-search.ts'
 import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
+import { PREFIX_INDEX, SUFFIX_INDEX } from './indexes/search-indexes.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
 import { UNIT_BYTES } from './memory/segments.ts'
@@ -96,6 +97,9 @@ const MIN_OWN_USE = 7 / 8
 
 /** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
 const TAG_STEPS = 256
+
+/** Number of entries that are added to an index together. Their keys fit into the CPU's cache. */
+const BUILD_STEPS = 512
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
@@ -165,7 +169,7 @@ export class SlabStore implements Store {
       { ...options, onDrop },
       this.#eviction,
       this.#advisor,
-      random,
+      random.fast ?? random,
       this.#removeHidden,
     )
     this.#finder = new BatchLookup(this.#indexes)
@@ -479,6 +483,21 @@ export class SlabStore implements Store {
     return true
   }
 
+  prepareSearch({ suffix }: SearchQuery, nowMs: number, maxSteps: number): boolean {
+    const { search } = this.#indexes
+    search.use(suffix.length === 0 ? PREFIX_INDEX : PREFIX_INDEX | SUFFIX_INDEX, nowMs)
+    if (search.forward === null) search.build(maxSteps)
+    return search.forward !== null
+  }
+
+  get usedIndexes(): number {
+    return this.#indexes.search.used
+  }
+
+  keepIndexes(indexes: number, nowMs: number): void {
+    this.#indexes.search.keep(indexes, nowMs)
+  }
+
   /**
    * O(log n) for the first entry and O(1) for each further one. With a rare suffix, O(matches) for
    * the first and O(log n) for each further one.
@@ -489,6 +508,7 @@ export class SlabStore implements Store {
     maxSteps: number,
     visit: (entry: Entry, slot: number) => boolean,
   ): Buffer | null {
+    while (!this.prepareSearch(query, nowMs, BUILD_STEPS));
     return this.#search.search(query, nowMs, maxSteps, visit)
   }
 
@@ -597,8 +617,12 @@ export class SlabStore implements Store {
     const hasTagRules = this.#applyTagRules(maxSteps)
     const more = this.#sweeper.sweep(nowMs, nowMs + this.#leadMs(), maxSteps, mayDrop)
     const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
+    const { search } = this.#indexes
+    search.dropUnused(nowMs)
+    search.trim()
+    const builds = search.build(maxSteps)
     if (hadEntries) this.#clearIfEmpty()
-    return more || makesRoom || hasTagRules || this.hasHiddenEntries
+    return more || builds || makesRoom || hasTagRules || this.hasHiddenEntries
   }
 
   clear(): void {
@@ -614,7 +638,10 @@ export class SlabStore implements Store {
     this.log?.invalidated(rule)
     this.#revision++
     if (rule.scope === 'database') this.#flush(rule.database, nowMs)
-    else if (this.#indexes.entries > 0) this.#invisible.add(rule.prefix)
+    else if (this.#indexes.entries > 0) {
+      this.#invisible.add(rule.prefix)
+      this.#indexes.search.use(PREFIX_INDEX, nowMs)
+    }
     // Often, this is all.
     this.#removeHidden()
     this.#clearIfEmpty()
@@ -646,14 +673,6 @@ export class SlabStore implements Store {
     tagRules.forget(oldMs, spreadMs)
     // Entries that wait for their removal must stay invisible.
     if (invisible.length === 0) rules.forget(oldMs, spreadMs)
-  }
-
-  beginLoad(): void {
-    this.#indexes.beginLoad()
-  }
-
-  endLoad(): void {
-    this.#indexes.endLoad()
   }
 
   setEvictionPolicy(policy: EvictionPolicy): void {

@@ -278,10 +278,22 @@ export interface Store {
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
   /**
+   * Notes that the indexes for this query are in use, and adds up to `maxSteps` entries to them.
+   * Returns whether `search` can answer at once. `sweep` also continues that work.
+   */
+  prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean
+
+  /** The search indexes that this member has used recently, as bits. */
+  readonly usedIndexes: number
+
+  /** Builds and keeps the `usedIndexes` of another member, whose slots this one may take over. */
+  keepIndexes(indexes: number, nowMs: number): void
+
+  /**
    * Visits live entries in ascending byte order of their keys until `visit` returns false or
    * `maxSteps` entries were examined. Returns the last key, for use as `after`, or `null` at the
    * end. `visit` must not change the store. Keys that exist during the whole search are visited
-   * exactly once.
+   * exactly once. Unless `prepareSearch` has returned true, it first builds its index: O(n log n).
    */
   search(
     query: SearchQuery,
@@ -393,15 +405,6 @@ export interface Store {
    * Entries below them are accepted again. With `keepsOld`, only the number of rules counts.
    */
   forgetRules(nowMs: number, keepsOld?: boolean): void
-
-  /**
-   * Until `endLoad`, entries are applied faster, because they are added to the indexes for searches
-   * at the end. Only for an empty store. Everything else works meanwhile. The first search or
-   * move of an entry does what `endLoad` does, which takes seconds for millions of entries.
-   */
-  beginLoad(): void
-
-  endLoad(): void
 
   setEvictionPolicy(policy: EvictionPolicy): void
 

@@ -210,6 +210,8 @@ export class Recorder implements ReceiverEvents {
 
   invalidated(): void {}
 
+  keepIndexes(): void {}
+
   gap(): void {
     this.events.push('gap')
   }
@@ -248,6 +250,7 @@ export const IGNORED_EVENTS: SenderEvents = {
   evictionRequested: () => {},
   epochReported: () => {},
   read: () => {},
+  usedIndexes: () => 0,
 }
 
 function describeCheck({ slot, digest }: DigestCheck): string {

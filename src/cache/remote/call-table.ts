@@ -113,7 +113,7 @@ const scanQuery: Layout<ScanQuery> = {
 export const SCAN = fanOut(
   CallKind.Scan,
   scanQuery,
-  struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) }),
+  nullable(struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) })),
 )
 
 /** The entries below the cursor `end`. */

@@ -17,7 +17,7 @@ import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
-import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
+import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, INDEX_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
 import {
   CLOCK,
   type Clocks,
@@ -384,7 +384,12 @@ export class ClusterCommands implements Cluster {
     const hasTag = (entry: Entry): boolean =>
       found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
     let keys = counted
-    const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
+    const range = { prefix, suffix: NO_BYTES, after }
+    if (!store.prepareSearch(range, hybrid.physicalMs(), INDEX_STEPS)) {
+      clock.soon(() => this.#countHere(query, done, after, counted))
+      return
+    }
+    const next = store.search(range, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
       if (ownership.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
       return true
     })

@@ -11,9 +11,9 @@ import { compareBytes } from '../../lib/bytes.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
+import { INDEX_STEPS, INDEX_WAIT_MS, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
 import { SCAN } from '../remote/call-table.ts'
-import type { FanOut, MemberResponse, Question } from '../remote/fan-out.ts'
+import type { FanOut, Question } from '../remote/fan-out.ts'
 
 /**
  * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
@@ -27,13 +27,13 @@ interface PartialPage {
 export class OrderedScan {
   readonly #context: Context
   readonly #fanOut: FanOut
-  readonly #question: Question<ScanQuery, PartialPage>
+  /** The response is `null` while the member builds its index. */
+  readonly #question: Question<ScanQuery, PartialPage | null>
 
   constructor(context: Context, fanOut: FanOut) {
     this.#context = context
     this.#fanOut = fanOut
-    // In a turn of its own, because a scan that finds little takes time.
-    this.#question = fanOut.serve(SCAN, (query, done) => context.clock.soon(() => done(this.#page(query))))
+    this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, context.clock.now(), done))
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
@@ -47,7 +47,12 @@ export class OrderedScan {
           done(error, null)
           return
         }
-        const { entries, scannedTo } = merge(parts)
+        const pages = parts.flatMap(({ response }) => response ?? [])
+        if (pages.length < parts.length) {
+          next(done)
+          return
+        }
+        const { entries, scannedTo } = merge(pages)
         last = scannedTo
         if (entries.length === 0 && scannedTo !== null) next(done)
         else done(null, { entries, done: scannedTo === null })
@@ -57,6 +62,16 @@ export class OrderedScan {
       isClosed = true
     }
     return { next, close }
+  }
+
+  /** Runs in a turn of its own, because a scan that finds little takes time. */
+  #respond(query: ScanQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
+    const { clock, hybrid, store } = this.#context
+    clock.soon(() => {
+      if (store.prepareSearch(query, hybrid.physicalMs(), INDEX_STEPS)) done(this.#page(query))
+      else if (clock.now() - askedMs < INDEX_WAIT_MS) this.#respond(query, askedMs, done)
+      else done(null)
+    })
   }
 
   /** This member's part of a page. */
@@ -79,11 +94,11 @@ export class OrderedScan {
 }
 
 /** The entries up to the key that all members have reached, in order. */
-function merge(parts: readonly MemberResponse<PartialPage>[]): PartialPage {
-  const ends = parts.flatMap(({ response }) => response.scannedTo ?? [])
+function merge(parts: readonly PartialPage[]): PartialPage {
+  const ends = parts.flatMap((part) => part.scannedTo ?? [])
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null
   const entries = parts
-    .flatMap(({ response }) => response.entries)
+    .flatMap((part) => part.entries)
     .filter(
       ({ key, keyStart, keyEnd }) =>
         scannedTo === null || compareBytes(key, keyStart, keyEnd, scannedTo, 0, scannedTo.length) <= 0,

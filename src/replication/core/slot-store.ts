@@ -33,6 +33,8 @@ export interface SlotStore {
   readonly epochs: { readonly previousMs: number; keepUpWith(previousMs: number, nowMs: number): void }
   touch(key: Buffer, start: number, end: number, nowMs: number): void
   setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
+  readonly usedIndexes: number
+  keepIndexes(indexes: number, nowMs: number): void
   readonly isOverLimit: boolean
   readonly highestStamp: Stamp
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult

@@ -120,6 +120,7 @@ export class Replicas {
       observerChanged: () => this.#observersChanged(),
       evictionRequested: (replica, bytes) => this.#evictions.requestedBy(replica, bytes),
       epochReported: (previousMs) => store.epochs.keepUpWith(previousMs, hybrid.physicalMs()),
+      usedIndexes: () => store.usedIndexes,
       read: (buffer, start, end) => store.touch(buffer, start, end, hybrid.physicalMs()),
     })
     this.#senders.set(peer.name, sender)

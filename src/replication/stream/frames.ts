@@ -52,21 +52,24 @@ export interface Progress {
   readonly hasChanges: boolean
   /** Somebody waits for the acknowledgement of this message. */
   readonly isAwaited: boolean
+  /** `Store.usedIndexes` of the sender. */
+  readonly indexes: number
 }
 
-export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false, isAwaited: false }
+export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false, isAwaited: false, indexes: 0 }
 
 const HAS_CHANGES = 1
 const IS_AWAITED = 2
+const INDEXES_SHIFT = 2
 
-function encodeProgress(writer: ByteWriter, { echo, hasChanges, isAwaited }: Progress): ByteWriter {
-  return writer.u48(echo).u8((hasChanges ? HAS_CHANGES : 0) | (isAwaited ? IS_AWAITED : 0))
+function encodeProgress(writer: ByteWriter, { echo, hasChanges, isAwaited, indexes }: Progress): ByteWriter {
+  return writer.u48(echo).u8((hasChanges ? HAS_CHANGES : 0) | (isAwaited ? IS_AWAITED : 0) | (indexes << INDEXES_SHIFT))
 }
 
 export function decodeProgress(reader: ByteReader): Progress {
   const echo = reader.u48()
   const flags = reader.u8()
-  return { echo, hasChanges: (flags & HAS_CHANGES) !== 0, isAwaited: (flags & IS_AWAITED) !== 0 }
+  return { echo, hasChanges: (flags & HAS_CHANGES) !== 0, isAwaited: (flags & IS_AWAITED) !== 0, indexes: flags >> INDEXES_SHIFT }
 }
 
 const NO_ENTRY = new Entry()

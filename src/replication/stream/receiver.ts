@@ -65,6 +65,8 @@ export interface ReceiverEvents {
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   invalidated(rule: InvalidationRule): void
+  /** See `Store.keepIndexes`. */
+  keepIndexes(indexes: number): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(receiver: ReplicationReceiver): void
   /** The caller keeps the sets. */
@@ -258,7 +260,8 @@ export class ReplicationReceiver {
 
   #reached(stamp: Stamp): void {
     this.position = stamp
-    const { echo, hasChanges } = this.#progress
+    const { echo, hasChanges, indexes } = this.#progress
+    if (indexes !== 0) this.#events.keepIndexes(indexes)
     if (echo === 0) return
     this.upToDateAtMs = echo
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY

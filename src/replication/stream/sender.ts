@@ -112,6 +112,8 @@ export interface SenderEvents {
   epochReported(previousMs: number): void
   /** The replica has served a read of the key `buffer[start, end)`. */
   read(buffer: Buffer, start: number, end: number): void
+  /** See `Store.usedIndexes`. */
+  usedIndexes(): number
 }
 
 export class ReplicationSender {
@@ -510,7 +512,7 @@ export class ReplicationSender {
   #progress(): Progress {
     const isAwaited = this.#ackWaiters.size > 0
     if (isAwaited) this.#awaitedSequence = this.lastSequence
-    return { echo: this.#echo, hasChanges: this.isObserver, isAwaited }
+    return { echo: this.#echo, hasChanges: this.isObserver, isAwaited, indexes: this.#events.usedIndexes() }
   }
 
   /**

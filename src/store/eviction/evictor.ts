@@ -325,7 +325,6 @@ export class Evictor {
   #compact(units: number): number {
     // The compactor can move all other held blocks.
     this.#release()
-    this.#indexes.endLoad()
     return this.#compactor.step(units < LARGE_UNITS)
   }
 
@@ -405,7 +404,6 @@ export class Evictor {
     const { arena } = this.#indexes
     const isOwn = units > arena.sharedUnits
     const cleared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
-    this.#indexes.endLoad()
     const start = this.#prepared === 0 ? this.#startOfRun(units) : this.#prepared
     if (start === 0) return this.#evictOne() > 0
     const wanted = isOwn ? arena.blockUnitsAt(start) : units
@@ -490,7 +488,6 @@ export class Evictor {
   }
 
   #clearAt(victim: number, units: number): number {
-    this.#indexes.endLoad()
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
     const block = this.#clearRun(victim, units)

@@ -22,10 +22,9 @@ import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
-import { isReversedLeaf, LEAF_REFERENCES, LEAF_UNITS } from './leaves.ts'
+import { SEARCH_INDEX_BYTES, SearchIndexes } from './search-indexes.ts'
 import { SlotCounts } from './slot-counts.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
-import { leavesFor, SortedIndex } from './sorted-index.ts'
 import { TagIndex } from './tag-index.ts'
 
 /** Size of the tables by slot, which does not depend on the entries. */
@@ -38,10 +37,7 @@ export class Indexes {
   readonly writers: WriterIds = new WriterIds()
   readonly records: RecordLayout
   readonly tables: SlotTables
-  readonly #forward: SortedIndex
-  readonly #backward: SortedIndex
-  /** Leaves for entries that are not in the sorted indexes yet. `null` unless there can be any. */
-  #loading: number[] | null = null
+  readonly search: SearchIndexes
   /** Entries that expire, without tombstones. */
   readonly volatile: ExpiryWheel
   readonly tombstones: ExpiryWheel
@@ -59,9 +55,6 @@ export class Indexes {
   readonly slotUnits: Uint32Array = new Uint32Array(SLOT_COUNT)
   readonly #shown = new Entry()
   readonly #replaced = { ms: 0, counter: 0, writer: '' }
-  /** Leaves for the next split, one for each sorted index. 0: none. */
-  #forwardLeaf = 0
-  #backwardLeaf = 0
   /** Including tombstones. */
   entries = 0
 
@@ -69,30 +62,16 @@ export class Indexes {
     this.arena = new Arena(arenaBytes, segmentBytes)
     this.records = new RecordLayout(this.arena, this.writers)
     this.tables = new SlotTables(this.arena, this.records)
-    this.#forward = new SortedIndex(this.arena, this.records, false)
-    this.#backward = new SortedIndex(this.arena, this.records, true)
+    this.search = new SearchIndexes(this.arena, this.records, this.tables)
     this.volatile = new ExpiryWheel(this.records, 0)
     this.tombstones = new ExpiryWheel(this.records, tombstoneMs)
     this.tags = new TagIndex(this.records, arenaBytes)
     this.#hash = HalfSipHash.keyedBy(random)
   }
 
-  /** All entries in the order of their keys. */
-  get forward(): SortedIndex {
-    this.endLoad()
-    return this.#forward
-  }
-
-  /** All entries in the order of their reversed keys. */
-  get backward(): SortedIndex {
-    this.endLoad()
-    return this.#backward
-  }
-
   /** Size of all indexes in bytes. */
   get bytes(): number {
-    const directories = this.#forward.directoryBytes + this.#backward.directoryBytes + this.tables.directoryBytes
-    return FIXED_BYTES + directories + this.arena.takenBytes
+    return FIXED_BYTES + this.search.directoryBytes + this.tables.directoryBytes + this.arena.takenBytes
   }
 
   /** Whether clients can see the entry. */
@@ -131,9 +110,7 @@ export class Indexes {
   /** Memory of an entry including its part of the indexes. O(1). */
   bytesOf(address: number): number {
     const inTable = this.tables.bytesOfPair(this.slotOfEntry(address), this.#hashOfEntry(address))
-    // The first few entries are not charged for the empty rest of their leaves.
-    const inOrders = (this.forward.bytes + this.backward.bytes) / Math.max(this.entries, LEAF_REFERENCES)
-    return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + inOrders)
+    return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + SEARCH_INDEX_BYTES)
   }
 
   /** The memory that an entry takes in a store, with an average part of the indexes. O(1). */
@@ -157,54 +134,14 @@ export class Indexes {
 
   /** Reserves memory for a new entry in all indexes. Returns false if there is not enough. */
   reserve(slot: number, hash: number, allocate: Allocate): boolean {
-    if (this.#forwardLeaf === 0) this.#forwardLeaf = allocate(LEAF_UNITS)
-    if (this.#backwardLeaf === 0) this.#backwardLeaf = allocate(LEAF_UNITS)
-    if (this.#forwardLeaf === 0 || this.#backwardLeaf === 0) return false
-    return this.tables.makeRoom(slot, hash, allocate)
+    return this.search.reserve(allocate) && this.tables.makeRoom(slot, hash, allocate)
   }
 
   /** Adds a new entry to the indexes. Its record must be complete and its memory reserved. */
   index(address: number, slot: number, hash: number): void {
     this.arena.setType(address, BlockType.Entry)
     this.tables.insert(slot, hash, address)
-    if (this.#loading !== null) {
-      this.#keepLeaves(this.#loading)
-      return
-    }
-    if (this.#forward.insert(address, this.#forwardLeaf)) this.#forwardLeaf = 0
-    if (this.#backward.insert(address, this.#backwardLeaf)) this.#backwardLeaf = 0
-  }
-
-  /**
-   * Until `endLoad`, or until a sorted index is needed, new entries are not added to these indexes.
-   * All are added together at the end, which is faster. Only for an empty store.
-   */
-  beginLoad(): void {
-    if (this.entries === 0) this.#loading = []
-  }
-
-  endLoad(): void {
-    const leaves = this.#loading
-    if (leaves === null) return
-    this.#loading = null
-    const addresses = new Uint32Array(this.entries)
-    let count = 0
-    const gather = (_hash: number, address: number): boolean => {
-      addresses[count++] = address
-      return true
-    }
-    for (let slot = 0; slot < SLOT_COUNT; slot++) this.tables.visit(slot, 0, gather)
-    // The order of their memory, which is faster to read.
-    const found = addresses.subarray(0, count).sort()
-    for (const index of [this.#forward, this.#backward]) index.build(found, leaves)
-    for (const leaf of leaves) this.arena.free(leaf)
-  }
-
-  #keepLeaves(leaves: number[]): void {
-    if (leaves.length >= 2 * leavesFor(this.entries)) return
-    leaves.push(this.#forwardLeaf, this.#backwardLeaf)
-    this.#forwardLeaf = 0
-    this.#backwardLeaf = 0
+    this.search.insert(address, slot, hash)
   }
 
   /**
@@ -271,10 +208,7 @@ export class Indexes {
   remove(address: number): number {
     const slot = this.slotOfEntry(address)
     const hash = this.#hashOfEntry(address)
-    if (this.#loading === null) {
-      this.#forward.remove(address)
-      this.#backward.remove(address)
-    }
+    this.search.remove(address, slot, hash)
     this.tables.remove(slot, hash, address)
     this.unaccount(address, slot)
     return hash
@@ -283,38 +217,30 @@ export class Indexes {
   /** Replaces an entry by another one with the same key. Both records must be complete. */
   redirect(from: number, to: number): void {
     this.arena.setType(to, BlockType.Entry)
-    if (this.#loading === null) {
-      this.#forward.replace(from, to)
-      this.#backward.replace(from, to)
-    }
-    this.tables.replace(this.slotOfEntry(from), this.#hashOfEntry(from), from, to)
+    const slot = this.slotOfEntry(from)
+    const hash = this.#hashOfEntry(from)
+    this.search.replace(from, to, slot, hash)
+    this.tables.replace(slot, hash, from, to)
   }
 
   /**
    * Copies a block to another one that is at least as long, and updates all references. The caller
-   * frees the first. A held block has no content, and may be a reserved leaf.
+   * frees the first. A held block has no content.
    */
   move(from: number, to: number, type: BlockType): void {
-    if (type === BlockType.Held) {
-      if (from === this.#forwardLeaf) this.#forwardLeaf = to
-      if (from === this.#backwardLeaf) this.#backwardLeaf = to
-      return
-    }
+    if (type === BlockType.Held) return
     const { arena } = this
     const words = arena.wordsOf(from)
     const first = arena.wordAt(from)
     arena.wordsOf(to).set(words.subarray(first + 1, first + 2 * arena.sizeOf(from)), arena.wordAt(to) + 1)
-    const owner = words[first + 1] as number
     if (type === BlockType.Entry) this.#moveEntry(from, to)
     else if (type === BlockType.Bucket) this.tables.moveBucket(from, to)
-    else (isReversedLeaf(owner) ? this.#backward : this.#forward).moveLeaf(from, to)
+    else this.search.moveLeaf(from, to)
   }
 
   clear(): void {
     this.tables.clear()
-    this.#forward.clear()
-    this.#backward.clear()
-    if (this.#loading !== null) this.#loading = []
+    this.search.clear()
     this.volatile.clear()
     this.tombstones.clear()
     this.digests.clear()
@@ -324,8 +250,6 @@ export class Indexes {
     this.live.clear()
     this.expiring.clear()
     this.arena.reset()
-    this.#forwardLeaf = 0
-    this.#backwardLeaf = 0
     this.entries = 0
   }
 

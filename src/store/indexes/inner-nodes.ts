@@ -11,7 +11,6 @@
  * neighbour.
  */
 import type { Bytes } from '../../lib/bytes.ts'
-import { type Random, randomBelow } from '../../lib/random.ts'
 import type { KeyComparator } from './key-comparator.ts'
 
 const NODE_SHIFT = 7
@@ -92,16 +91,6 @@ export class InnerNodes {
     for (let place = this.#places[from >>> NODE_SHIFT] as number; place < last; place++)
       steps += this.#sizes[this.#order[place] as number] as number
     return steps
-  }
-
-  /** A random leaf. All are equally likely. */
-  sample(random: Random): number {
-    for (;;) {
-      const node = this.#order[randomBelow(random, this.#nodes)] as number
-      const size = this.#sizes[node] as number
-      const at = randomBelow(random, this.#nodes === 1 ? size : NODE_LEAVES)
-      if (at < size) return (node << NODE_SHIFT) + at
-    }
   }
 
   /** The last leaf whose first key is not above this one, else the first leaf. */

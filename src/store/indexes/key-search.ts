@@ -4,14 +4,16 @@
  *
  * There are two ways. A scan reads all keys with the prefix in order and skips those without the
  * suffix. A selection reads all keys with the suffix from the reversed index and keeps the smallest
- * ones. The cheaper one is chosen. The cost of a page is at most ten times the square root of the
- * number of keys: about 30,000 of ten million, at about 50 ns each. The only state between two
- * calls is the last key.
+ * ones. The cheaper one is chosen, and a scan while the reversed index is being built. The cost of
+ * a page is at most ten times the square root of the number of keys: about 30,000 of ten million,
+ * at about 50 ns each. The only state between two calls is the last key.
  */
+import assert from 'node:assert/strict'
 import { compareBytes, startsWith } from '../../lib/bytes.ts'
 import { Entry } from '../../model/entry.ts'
 import type { SearchQuery } from '../store.ts'
 import type { Indexes } from './indexes.ts'
+import type { SortedIndex } from './sorted-index.ts'
 
 /** A selection of more keys with the suffix would block the event loop for more than 2 ms. */
 const MAX_SELECTED = 32_768
@@ -33,17 +35,20 @@ export class KeySearch {
   /** See `Store.search`. Examines at least one entry, so that every call makes progress. */
   search(query: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
     const { prefix, suffix } = query
-    if (suffix.length === 0) return this.#descend(query, nowMs, maxSteps, visit)
-    const withSuffix = this.#indexes.backward.estimate(suffix)
+    const { forward, backward } = this.#indexes.search
+    assert(forward !== null, 'a search began before its index was complete')
+    if (suffix.length === 0 || backward === null) return this.#descend(forward, query, nowMs, maxSteps, visit)
+    const withSuffix = backward.estimate(suffix)
     if (withSuffix === 0) return null
     // Assumes that keys with the suffix are distributed evenly.
-    const walked = Math.min(this.#indexes.forward.estimate(prefix), (PAGE * this.#indexes.entries) / withSuffix)
-    const selects = withSuffix <= MAX_SELECTED && withSuffix <= walked
-    return selects ? this.#select(query, nowMs, maxSteps, visit) : this.#descend(query, nowMs, maxSteps, visit)
+    const walked = Math.min(forward.estimate(prefix), (PAGE * this.#indexes.entries) / withSuffix)
+    if (withSuffix <= MAX_SELECTED && withSuffix <= walked) return this.#select(backward, query, nowMs, maxSteps, visit)
+    return this.#descend(forward, query, nowMs, maxSteps, visit)
   }
 
-  #descend({ prefix, suffix, after }: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
-    const { forward, records } = this.#indexes
+  #descend(forward: SortedIndex, query: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
+    const { prefix, suffix, after } = query
+    const { records } = this.#indexes
     const resumes = after !== null && compareBytes(after, 0, after.length, prefix, 0, prefix.length) >= 0
     // The smallest key above `after` is `after` followed by a zero byte.
     if (resumes && !startsWith(after, 0, after.length, prefix)) return null
@@ -58,8 +63,9 @@ export class KeySearch {
     return stoppedAt === 0 ? null : records.keyOf(stoppedAt)
   }
 
-  #select({ prefix, suffix, after }: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
-    const { backward, records } = this.#indexes
+  #select(backward: SortedIndex, query: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
+    const { prefix, suffix, after } = query
+    const { records } = this.#indexes
     let kept: number[] = []
     /** The largest of the kept keys, after some were dropped. */
     let last = 0

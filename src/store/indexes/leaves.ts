@@ -10,10 +10,11 @@ import type { InnerNodes } from './inner-nodes.ts'
 import type { KeyComparator } from './key-comparator.ts'
 
 export const LEAF_REFERENCES = 254
-/** Words: 1 is the index that the leaf belongs to. Addresses start at 2. */
+/** The index that a leaf belongs to. A spare leaf has `Spare` plus its position in their list. */
+export const LeafOwner = { Forward: 0, Reversed: 1, Spare: 2 } as const
+/** Words: 1 is the `LeafOwner`. Addresses start at 2. */
 const OWNER = 1
 const FIRST = 2
-const REVERSED = 1
 export const LEAF_UNITS = (FIRST + LEAF_REFERENCES) / 2
 const LINE_WORDS = 16
 /** For so few entries, comparing is as fast as reading ahead. */
@@ -36,7 +37,7 @@ export class Leaves {
 
   /** Initializes a block of `LEAF_UNITS` as a leaf. */
   begin(block: number): void {
-    this.#arena.wordsOf(block)[this.#arena.wordAt(block) + OWNER] = this.#comparator.reversed ? REVERSED : 0
+    setOwner(this.#arena, block, this.#comparator.reversed ? LeafOwner.Reversed : LeafOwner.Forward)
   }
 
   /** Some entry of the leaf in a block. */
@@ -156,9 +157,12 @@ export class Leaves {
   }
 }
 
-/** Whether a leaf belongs to the index of reversed keys, by the second word of its block. */
-export function isReversedLeaf(word: number): boolean {
-  return word === REVERSED
+export function ownerOf(arena: Arena, leaf: number): number {
+  return arena.wordsOf(leaf)[arena.wordAt(leaf) + OWNER] as number
+}
+
+export function setOwner(arena: Arena, leaf: number, owner: number): void {
+  arena.wordsOf(leaf)[arena.wordAt(leaf) + OWNER] = owner
 }
 
 /** Reads one word of each cache line. See `prefetch`. */

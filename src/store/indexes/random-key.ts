@@ -8,7 +8,9 @@
  */
 import { type Random, randomBelow } from '../../lib/random.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import { databaseOf } from '../../model/stored-key.ts'
+import { EntrySampler } from '../eviction/entry-sampler.ts'
 import type { Indexes } from './indexes.ts'
 
 const MAX_TRIES = 500
@@ -28,6 +30,8 @@ export const UNFINISHED = -1
 export class RandomKeySampler {
   readonly #indexes: Indexes
   readonly #random: Random
+  readonly #sampler: EntrySampler
+  readonly #sampled = new Uint32Array(1)
   /** Where an unfinished search continues: slot and hash. */
   #slot = 0
   #hash = 0
@@ -37,14 +41,15 @@ export class RandomKeySampler {
   constructor(indexes: Indexes, random: Random) {
     this.#indexes = indexes
     this.#random = random
+    this.#sampler = new EntrySampler(indexes.tables, SlotSet.all(), random)
   }
 
   /** Returns the address of an entry. `UNFINISHED` if another call may find one. */
   sample(nowMs: number, database: number, mayPick: (slot: number) => boolean): number {
-    const { entries, tombstones, forward } = this.#indexes
+    const { entries, tombstones } = this.#indexes
     if (entries === tombstones.size) return NO_KEY
-    for (let tries = 0; tries < MAX_TRIES; tries++) {
-      const address = forward.sampleOne(this.#random)
+    for (let tries = 0; tries < MAX_TRIES && this.#sampler.sample(this.#sampled); tries++) {
+      const address = this.#sampled[0] as number
       if (this.#isLiveIn(address, nowMs, database) && mayPick(this.#indexes.slotOfEntry(address))) return address
     }
     return this.#search(nowMs, database, mayPick)

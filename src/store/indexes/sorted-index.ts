@@ -15,26 +15,16 @@
  * order, a full leaf stays full, so that ascending keys fill their leaves.
  */
 import type { Bytes } from '../../lib/bytes.ts'
-import { type Random, randomBelow } from '../../lib/random.ts'
 import { type Arena, BlockType } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
-import { UNIT_BYTES } from '../memory/segments.ts'
-import { BulkOrder } from './bulk-order.ts'
 import { InnerNodes } from './inner-nodes.ts'
 import { KeyComparator } from './key-comparator.ts'
-import { LEAF_REFERENCES, LEAF_UNITS, Leaves } from './leaves.ts'
+import { LEAF_REFERENCES, Leaves } from './leaves.ts'
 
 /** A smaller leaf is merged with a neighbour if possible. */
 const SMALL_LEAF = 80
 /** The largest size of a merged leaf, which leaves room to grow. */
 const JOINED_LEAVES = 192
-/** The size of a leaf when an index is built, which leaves room to grow. */
-const BUILT_LEAF = 224
-
-/** The most leaves of a built index: two neighbours together are larger than one leaf. */
-export function leavesFor(entries: number): number {
-  return Math.ceil(entries / (BUILT_LEAF / 2))
-}
 
 export class SortedIndex {
   readonly #arena: Arena
@@ -42,7 +32,7 @@ export class SortedIndex {
   readonly #comparator: KeyComparator
   readonly #directory: InnerNodes
   readonly #leaves: Leaves
-  #entries = 0
+  entries = 0
 
   constructor(arena: Arena, records: RecordLayout, reversed: boolean) {
     this.#arena = arena
@@ -57,11 +47,6 @@ export class SortedIndex {
     return this.#directory.bytes
   }
 
-  /** Total memory. */
-  get bytes(): number {
-    return this.#directory.bytes + this.#directory.leaves * LEAF_UNITS * UNIT_BYTES
-  }
-
   /**
    * Adds an entry with a new key. `leaf` is a block of `LEAF_UNITS` that may be used. Returns
    * whether it was.
@@ -70,7 +55,7 @@ export class SortedIndex {
     const directory = this.#directory
     const leaves = this.#leaves
     const comparator = this.#comparator
-    this.#entries++
+    this.entries++
     if (directory.leaves === 0) {
       this.#begin(leaf, -1, address)
       return true
@@ -107,27 +92,11 @@ export class SortedIndex {
     return true
   }
 
-  /**
-   * Builds an empty index. Takes up to `leavesFor` leaves from the end of a list. The records must
-   * be complete.
-   */
-  build(addresses: Uint32Array, leaves: number[]): void {
-    const directory = this.#directory
-    const order = new BulkOrder(this.#records, this.#comparator, addresses, BUILT_LEAF)
-    let at = -1
-    order.visitGroups((from, to) => {
-      if (at < 0 || (directory.counts[at] as number) + to - from > BUILT_LEAF)
-        at = this.#open(leaves.pop() as number, at, order.leastOf(from, to))
-      for (let place = from; place < to; place++) this.#leaves.append(at, order.addressAt(place))
-    })
-    this.#entries = addresses.length
-  }
-
   /** The entry must exist, and its record must be complete. */
   remove(address: number): void {
     const directory = this.#directory
     const at = this.#leafOf(address)
-    this.#entries--
+    this.entries--
     this.#leaves.remove(at, address)
     const count = directory.counts[at] as number
     if (count === 0) {
@@ -152,7 +121,6 @@ export class SortedIndex {
   /** A leaf was copied to `to`. */
   moveLeaf(leaf: number, to: number): void {
     this.#directory.addresses[this.#leafOf(this.#leaves.firstEntryOf(leaf))] = to
-    this.#arena.setType(to, BlockType.Leaf)
   }
 
   /**
@@ -227,26 +195,23 @@ export class SortedIndex {
     const directory = this.#directory
     if (directory.leaves === 0) return 0
     const steps = directory.distance(directory.find(key, 0, key.length), directory.findLast(key))
-    if (steps > 1) return Math.ceil((steps / directory.leaves) * this.#entries)
+    if (steps > 1) return Math.ceil((steps / directory.leaves) * this.entries)
     let count = 0
     this.visitMatching(key, () => ++count > 0)
     return count
   }
 
-  /** A random entry. All are equally likely. There must be one. */
-  sampleOne(random: Random): number {
-    const { leaves, counts } = this.#directory
-    for (;;) {
-      const at = this.#directory.sample(random)
-      const count = counts[at] as number
-      const place = randomBelow(random, leaves === 1 ? count : LEAF_REFERENCES)
-      if (place < count) return this.#leaves.reference(at, place)
-    }
+  /** The addresses of all leaves. */
+  *leaves(): Iterable<number> {
+    const directory = this.#directory
+    if (directory.leaves === 0) return
+    for (let at = directory.first; at >= 0; at = directory.next(at)) yield directory.addresses[at] as number
   }
 
+  /** Forgets all leaves without freeing them. */
   clear(): void {
     this.#directory.clear()
-    this.#entries = 0
+    this.entries = 0
   }
 
   #leafOf(address: number): number {

@@ -313,7 +313,7 @@ test('a page is decoded as it was encoded, with or without values, and its entri
     for (const values of [true, false]) {
       const body = encode(SCAN.response, { entries: entries.map((entry) => entry.copy(values)), scannedTo })
       const page = decode(SCAN.response, body)
-      assert.ok(page !== 'refused' && !(page instanceof CacheError))
+      assert.ok(page !== null && page !== 'refused' && !(page instanceof CacheError))
       body.fill(0)
       assert.equal(page.scannedTo, scannedTo)
       const wanted = entries.map(read).map((each) => (values ? each : { ...each, value: '' }))

@@ -120,6 +120,7 @@ class Member {
         session.statusChanged()
       },
       invalidated: () => {},
+      keepIndexes: () => {},
       complete: (session, under, checks) => {
         for (const { slot } of checks) table.markInSync(slot, under)
         session.statusChanged()

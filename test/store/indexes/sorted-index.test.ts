@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom, shuffle } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { LEAF_UNITS } from '../../../src/store/indexes/leaves.ts'
-import { leavesFor, SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
+import { SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
 import { Arena, BlockType } from '../../../src/store/memory/arena.ts'
 import { RecordLayout } from '../../../src/store/memory/record-layout.ts'
 import { WriterIds } from '../../../src/store/memory/writer-ids.ts'
@@ -40,13 +40,6 @@ class Bench {
     this.held.set(key, address)
   }
 
-  /** Builds the index from all keys at once. */
-  build(keys: Iterable<string>): void {
-    for (const key of keys) if (!this.held.has(key)) this.held.set(key, this.#write(key))
-    const leaves = Array.from({ length: leavesFor(this.held.size) }, () => this.arena.allocate(LEAF_UNITS))
-    this.order.build(Uint32Array.from(this.held.values()), leaves)
-  }
-
   remove(key: string): void {
     const address = this.held.get(key)
     if (address === undefined) return
@@ -63,15 +56,6 @@ class Bench {
     this.order.replace(from, to)
     this.arena.free(from)
     this.held.set(key, to)
-  }
-
-  finds(key: string): boolean {
-    let isFound = false
-    this.order.visitMatching(latin1(key), (address) => {
-      isFound = this.keyOf(address) === key
-      return !isFound
-    })
-    return isFound
   }
 
   /** Returns the key as this index reads it. */
@@ -164,28 +148,6 @@ for (const reversed of [false, true]) {
     bench.check()
   })
 
-  test(`an index that is built at once is in order, and can be changed: keys ${name}`, () => {
-    const random = new SeededRandom(2)
-    const numbers = shuffle(
-      random,
-      Array.from({ length: 20_000 }, (_, i) => String(i).padStart(6, '0')),
-    )
-    const tails = Array.from({ length: 1_000 }, (_, i) => `a${'\x00'.repeat(i)}`)
-    const some = Array.from({ length: 60_000 }, () => someKey(random))
-    for (const readings of [[], ['a'], numbers, tails, some, [...some, ...tails]]) {
-      const bench = new Bench(reversed)
-      const keys = readings.map((reading) => bench.reading(reading))
-      bench.build(keys)
-      if (keys.length > 0) bench.check()
-      for (const key of keys.slice(0, 2_000)) assert.ok(bench.finds(key), `${JSON.stringify(key)} is in its leaf`)
-      for (let i = 0; i < 10_000; i++) {
-        bench.add(someKey(random))
-        bench.remove(keys[i] ?? '')
-      }
-      bench.check()
-    }
-  })
-
   test(`keys can be added and removed in order: keys ${name}`, () => {
     const bench = new Bench(reversed)
     const keys = Array.from({ length: 50_000 }, (_, i) => bench.reading(`key:${String(i).padStart(8, '0')}`))
@@ -193,7 +155,7 @@ for (const reversed of [false, true]) {
     bench.check()
     const full = (4 * 256) / 254
     assert.ok(
-      bench.order.bytes - bench.order.directoryBytes < full * keys.length + 1_024,
+      [...bench.order.leaves()].length * 1024 < full * keys.length + 1_024,
       'leaves filled in order are full',
     )
     for (const [i, key] of keys.entries()) {
@@ -250,23 +212,6 @@ test('a search returns matches in order from any key on, and stops on request', 
       'nothing up to there is passed over',
     )
   }
-})
-
-test('all entries have the same probability in a random selection', () => {
-  const random = new SeededRandom(5)
-  const bench = new Bench(false)
-  for (let i = 0; i < 3_000; i++) bench.add(someKey(random))
-  const times = new Map<string, number>()
-  const each = 20
-  for (let i = 0; i < each * bench.held.size; i++) {
-    const key = bench.keyOf(bench.order.sampleOne(random))
-    times.set(key, (times.get(key) ?? 0) + 1)
-  }
-  assert.is(times.size, bench.held.size)
-  assert.ok(Math.max(...times.values()) < 3 * each)
-  // For a random selection, the variance is equal to the mean.
-  const variance = [...times.values()].reduce((sum, n) => sum + (n - each) ** 2, 0) / times.size
-  assert.ok(variance < 1.2 * each, `a variance of ${variance} about ${each}`)
 })
 
 test('a search has a limited number of steps', () => {

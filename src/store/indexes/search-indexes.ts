@@ -1,0 +1,197 @@
+/**
+ * Search indexes: the sorted indexes of keys and of reversed keys. Each one costs a write of a new
+ * key as much as all its other work, so it exists only while it is used.
+ *
+ * The first use begins to build the index in steps. A cursor divides the entries: those that it has
+ * passed are in the index, and writes keep that part up to date. After `UNUSED_INDEX_MS` without a
+ * use, the index is dropped.
+ *
+ * The memory of both indexes is always allocated, as spare leaves for the entries that they lack.
+ * So the first search changes the memory of the store by at most a few percent.
+ */
+import assert from 'node:assert/strict'
+import { type Arena, BlockType } from '../memory/arena.ts'
+import type { RecordLayout } from '../memory/record-layout.ts'
+import { UNIT_BYTES } from '../memory/segments.ts'
+import { UNUSED_INDEX_MS } from '../options.ts'
+import { LEAF_UNITS, LeafOwner, ownerOf, setOwner } from './leaves.ts'
+import type { Allocate, SlotTables } from './slot-tables.ts'
+import { SortedIndex } from './sorted-index.ts'
+import { TableCursor } from './table-cursor.ts'
+
+/** The bits of a set of indexes. */
+export const PREFIX_INDEX = 1
+export const SUFFIX_INDEX = 2
+
+/** Keys that are added in random order fill a leaf to ln 2 on average. */
+const ENTRIES_PER_LEAF = 176
+/** The average memory of an entry in both indexes. */
+export const SEARCH_INDEX_BYTES: number = (2 * LEAF_UNITS * UNIT_BYTES) / ENTRIES_PER_LEAF
+/** A new entry can split a leaf in each index. */
+const MIN_SPARE_LEAVES = 2
+
+interface Part {
+  readonly bit: number
+  readonly index: SortedIndex
+  readonly cursor: TableCursor
+  /** When this member has last used the index, and when any member has, in ms since 1970. */
+  usedMs: number
+  neededMs: number
+}
+
+export class SearchIndexes {
+  /** The indexes that this member itself has used within `UNUSED_INDEX_MS`. */
+  used = 0
+  readonly #arena: Arena
+  readonly #records: RecordLayout
+  readonly #prefix: Part
+  readonly #suffix: Part
+  readonly #parts: readonly Part[]
+  /** The parts that are complete or being built. */
+  #active: Part[] = []
+  /** Addresses of unused leaves. Each one stores its position in this list. */
+  readonly #spare: number[] = []
+  #entries = 0
+
+  constructor(arena: Arena, records: RecordLayout, tables: SlotTables) {
+    this.#arena = arena
+    this.#records = records
+    const partOf = (bit: number): Part => {
+      const index = new SortedIndex(arena, records, bit === SUFFIX_INDEX)
+      return { bit, index, cursor: new TableCursor(tables), usedMs: 0, neededMs: 0 }
+    }
+    this.#prefix = partOf(PREFIX_INDEX)
+    this.#suffix = partOf(SUFFIX_INDEX)
+    this.#parts = [this.#prefix, this.#suffix]
+  }
+
+  /** All entries in the order of their keys. `null` unless the index is complete. */
+  get forward(): SortedIndex | null {
+    return this.#prefix.cursor.isAtEnd ? this.#prefix.index : null
+  }
+
+  /** All entries in the order of their reversed keys. `null` unless the index is complete. */
+  get backward(): SortedIndex | null {
+    return this.#suffix.cursor.isAtEnd ? this.#suffix.index : null
+  }
+
+  /** Memory outside the arena. */
+  get directoryBytes(): number {
+    return this.#prefix.index.directoryBytes + this.#suffix.index.directoryBytes
+  }
+
+  /** This member uses these indexes, so `build` completes them. */
+  use(indexes: number, nowMs: number): void {
+    for (const part of this.#parts) if ((indexes & part.bit) !== 0) part.usedMs = nowMs
+    this.used |= indexes
+    this.keep(indexes, nowMs)
+  }
+
+  /** Like `use`, for indexes that another member uses. */
+  keep(indexes: number, nowMs: number): void {
+    for (const part of this.#parts) {
+      if ((indexes & part.bit) === 0) continue
+      part.neededMs = nowMs
+      if (!this.#active.includes(part)) this.#active.push(part)
+    }
+  }
+
+  /** Adds about `steps` entries to an incomplete index. Returns false if there is none. */
+  build(steps: number): boolean {
+    const part = this.#parts.find((one) => !one.cursor.isAtEnd && this.#active.includes(one))
+    if (part === undefined) return false
+    const addresses = Uint32Array.from(part.cursor.next(steps))
+    this.#records.prefetch(addresses, 0, addresses.length, 1)
+    for (const address of addresses) {
+      if (this.#spare.length === 0) this.#addSpare(this.#arena.allocate(LEAF_UNITS) || this.#allocateAboveLimit())
+      this.#insertInto(part.index, address)
+    }
+    this.trim()
+    return true
+  }
+
+  /** Drops the indexes that no member has used for `UNUSED_INDEX_MS`. O(their leaves). */
+  dropUnused(nowMs: number): void {
+    for (const part of this.#active) {
+      if (nowMs - part.usedMs >= UNUSED_INDEX_MS) this.used &= ~part.bit
+      if (nowMs - part.neededMs < UNUSED_INDEX_MS) continue
+      for (const leaf of part.index.leaves()) this.#addSpare(leaf)
+      part.index.clear()
+      part.cursor.rewind()
+      this.#active = this.#active.filter((other) => other !== part)
+      this.trim()
+    }
+  }
+
+  /** Frees surplus spare leaves, except one that a full store would soon allocate again. */
+  trim(): void {
+    while (this.#spare.length > this.#wantedSpare + 1) this.#arena.free(this.#spare.pop() as number)
+  }
+
+  /** Reserves memory for the next `insert`. Returns false if there is not enough. */
+  reserve(allocate: Allocate): boolean {
+    for (let added = 0; added < MIN_SPARE_LEAVES && this.#spare.length < this.#wantedSpare; added++) {
+      const leaf = allocate(LEAF_UNITS)
+      if (leaf === 0) return false
+      this.#addSpare(leaf)
+    }
+    return true
+  }
+
+  /** Adds an entry with a new key. Its record must be complete. */
+  insert(address: number, slot: number, hash: number): void {
+    this.#entries++
+    for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) this.#insertInto(index, address)
+  }
+
+  remove(address: number, slot: number, hash: number): void {
+    this.#entries--
+    for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) index.remove(address)
+  }
+
+  /** The entry at `from` was moved to `to`. Both records must be complete. */
+  replace(from: number, to: number, slot: number, hash: number): void {
+    for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) index.replace(from, to)
+  }
+
+  /** A leaf was copied to `to`. */
+  moveLeaf(from: number, to: number): void {
+    const owner = ownerOf(this.#arena, from)
+    this.#arena.setType(to, BlockType.Leaf)
+    if (owner >= LeafOwner.Spare) this.#spare[owner - LeafOwner.Spare] = to
+    else (owner === LeafOwner.Reversed ? this.#suffix : this.#prefix).index.moveLeaf(from, to)
+  }
+
+  /** The arena was reset. An index that was complete stays so. */
+  clear(): void {
+    for (const { index } of this.#parts) index.clear()
+    this.#spare.length = 0
+    this.#entries = 0
+  }
+
+  get #wantedSpare(): number {
+    const missing = 2 * this.#entries - this.#prefix.index.entries - this.#suffix.index.entries
+    return MIN_SPARE_LEAVES + Math.floor(missing / ENTRIES_PER_LEAF)
+  }
+
+  #insertInto(index: SortedIndex, address: number): void {
+    if (index.insert(address, this.#spare[this.#spare.length - 1] as number)) this.#spare.pop()
+  }
+
+  #addSpare(leaf: number): void {
+    this.#arena.setType(leaf, BlockType.Leaf)
+    setOwner(this.#arena, leaf, LeafOwner.Spare + this.#spare.length)
+    this.#spare.push(leaf)
+  }
+
+  /** For an index with emptier leaves than expected. The store then shrinks to its limit again. */
+  #allocateAboveLimit(): number {
+    const arena = this.#arena
+    const { limitUnits } = arena
+    arena.limitUnits = Math.max(limitUnits, arena.takenUnits) + arena.segmentUnits
+    const leaf = arena.allocate(LEAF_UNITS)
+    arena.limitUnits = limitUnits
+    assert(leaf !== 0, 'the arena has no address left for an index')
+    return leaf
+  }
+}
