@@ -2,11 +2,12 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
-import { ask, deleteOf, setOf } from '../support/operations.ts'
+import { ask, deleteOf, getOf, setOf } from '../support/operations.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
 const test = suite('simulation: databases that are not sharded')
@@ -210,6 +211,38 @@ test('a member with other databases gets no request and starts no cache, and the
   run.stop('jackdaw-2', () => run.start('jackdaw-2'))
   run.clock.advance(60_000)
   assert.ok(run.instance('jackdaw-2').node.ready().ok)
+  run.close()
+})
+
+test('forwarded writes that wait for a replica share a round trip, and delay no other client', () => {
+  const run = cluster({ nodes: 3, seed: 1, node })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(10_000)
+  fill(run, 'old', 200)
+  const [primary, replica] = [primaryOf(run), replicaOf(run)]
+  const { clock, node: third } = run.instances.values().find((one) => one !== primary && one !== replica) as Instance
+  const told: string[] = []
+  const pipeline = (operations: readonly Operation[]): void => {
+    let batch = 0
+    for (const operation of operations) {
+      operation.batch = batch
+      assert.ok(batch === 0 || third.cache.keepsOrder(operation))
+      third.cache.execute(operation, (error, outcome) => told.push(error?.code ?? `${outcome?.entry?.valueBytes() ?? 'ok'}`))
+      batch = operation.batch
+    }
+  }
+  const confirmed = (value: string): Operation => setOf('key:1', value, { ack: AckMode.Replica })
+  replica.clock.pause()
+  clock.run(() => {
+    pipeline([confirmed('a'), getOf('key:1'), confirmed('b'), getOf('key:1')])
+    pipeline([getOf('key:2')])
+  })
+  run.clock.advance(100)
+  assert.equal(told.splice(0), ['old'])
+  replica.clock.resume()
+  run.clock.advance(100)
+  assert.equal(told.splice(0), ['ok', 'a', 'ok', 'b'])
   run.close()
 })
 

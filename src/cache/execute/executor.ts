@@ -21,6 +21,8 @@ export type Finished = (error: CacheError | null) => void
 const LEASE_CONFIRM_MS = 500
 
 export class Executor {
+  /** Size of the results that `run` has kept for an acknowledgement so far. */
+  keptBytesTotal = 0
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
   readonly #disk: DiskWait
@@ -50,6 +52,7 @@ export class Executor {
     let saved: Outcome
     const run = (): Effect => {
       saved = copyOutcome(this.#operations.run(operation, slot))
+      this.keptBytesTotal += saved.entry?.bytes ?? 0
       return { asked: saved.error === null, wrote: saved.written }
     }
     this.#confirmed(run, slot, operation.ack, needsDisk, confirmMs, operation.timing, (error) => {

@@ -15,6 +15,9 @@
  * The request router retries what was not executed. Of one caller's operations on a slot, only the
  * first is retried alone. The others follow in a new batch when it is answered.
  *
+ * Writes that wait for a replica have batches of their own, so that they delay no other client. A
+ * batch waits for its slowest replica, so only those of the unsharded slot are batched.
+ *
  * Reads for a replica have batches of their own, with a short timeout. What the replica does not
  * answer is retried at the primary in the same way. A read that needs room asks the replica again.
  */
@@ -24,6 +27,7 @@ import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import type { Done } from '../../model/errors.ts'
+import { UNSHARDED_SLOT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
@@ -87,8 +91,9 @@ export class BatchSender {
     done: Done<Outcome>,
     copyAgeMs: number | null = null,
   ): boolean {
-    if (!mayTravel(operation)) return false
-    let batch = this.#collectingFor(name, copyAgeMs !== null)
+    if (!mayTravel(operation) || (operation.ack !== AckMode.Local && slot !== UNSHARDED_SLOT)) return false
+    const awaitsReplica = copyAgeMs === null && this.#awaitsReplica(operation, name)
+    let batch = this.#collectingFor(name, copyAgeMs !== null, awaitsReplica)
     if (batch?.isFull) {
       this.#collecting.splice(this.#collecting.indexOf(batch), 1)
       this.#dispatch(batch)
@@ -96,6 +101,7 @@ export class BatchSender {
     }
     if (batch === undefined) {
       batch = this.#open(name, copyAgeMs !== null, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
+      batch.awaitsReplica = awaitsReplica
       this.#collecting.push(batch)
     }
     this.#sendWhenQuiet()
@@ -106,7 +112,12 @@ export class BatchSender {
 
   /** Whether `send` would add the operation to the batch in `Operation.batch`. */
   takes(operation: Operation, name: string): boolean {
-    return takes(this.#collectingFor(name, false), operation)
+    return takes(this.#collectingFor(name, false, this.#awaitsReplica(operation, name)), operation)
+  }
+
+  /** Whether the operation waits for a replica, or must follow one in a batch that does. */
+  #awaitsReplica({ ack, batch }: Operation, name: string): boolean {
+    return ack !== AckMode.Local || (batch > 0 && batch === this.#collectingFor(name, false, true)?.number)
   }
 
   /** The replica whose batch is the one in `Operation.batch` and would take the read, or `null`. */
@@ -134,11 +145,11 @@ export class BatchSender {
     }
   }
 
-  #collectingFor(name: string, isForCopy: boolean): Batch | undefined {
+  #collectingFor(name: string, isForCopy: boolean, awaitsReplica: boolean): Batch | undefined {
     const collecting = this.#collecting
     for (let i = 0; i < collecting.length; i++) {
       const batch = collecting[i] as Batch
-      if (batch.name === name && batch.isForCopy === isForCopy) return batch
+      if (batch.name === name && batch.isForCopy === isForCopy && batch.awaitsReplica === awaitsReplica) return batch
     }
     return undefined
   }
@@ -174,7 +185,7 @@ export class BatchSender {
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
-      if (this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS) this.#collecting.push(batch)
+      if (!batch.awaitsReplica && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS) this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
     if (this.#collecting.length > 0) this.#sendCollectedLater()
@@ -183,7 +194,7 @@ export class BatchSender {
   #dispatch(batch: Batch): void {
     const { name } = batch
     this.#replicaReads.countForwarded(name, batch.count)
-    this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
+    if (!batch.awaitsReplica) this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
       CallKind.Batch,
@@ -196,7 +207,7 @@ export class BatchSender {
         else if (body === null) this.#replicaReads.avoid(name)
         if (body === null) this.#fail(batch, failure ?? 'lost')
         else this.#read(batch, body)
-        this.#arrived(name)
+        if (!batch.awaitsReplica) this.#arrived(name)
         batch.clear()
         if (this.#idle.length < MAX_IDLE && batch.capacity <= MAX_IDLE_BYTES) this.#idle.push(batch)
       },
@@ -343,6 +354,7 @@ export class BatchSender {
     for (const { operation, done } of queue) {
       operation.timing?.forward(name)
       operation.batch = batch.count === 0 ? 0 : batch.number
+      batch.awaitsReplica ||= operation.ack !== AckMode.Local
       batch.add(operation, slot, done)
     }
     this.#dispatch(batch)
@@ -353,6 +365,6 @@ function takes(batch: Batch | undefined, operation: Operation): boolean {
   return batch !== undefined && batch.number === operation.batch && !batch.isFull && mayTravel(operation)
 }
 
-function mayTravel({ ack, bytes }: Operation): boolean {
-  return ack === AckMode.Local && bytes <= MAX_BATCHED_BYTES
+function mayTravel({ bytes }: Operation): boolean {
+  return bytes <= MAX_BATCHED_BYTES
 }

@@ -8,10 +8,10 @@
  * into the response any more: their sender makes room first. Such an operation, and a write that
  * waits for the disk, is returned with the later operations on its slot, so that it delays no other
  * request of the batch. A read with a maximum staleness is also executed if the copy here is not
- * older.
+ * older. If writes wait for a replica, the response is sent when all have their outcome.
  */
 
-import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
@@ -20,17 +20,48 @@ import type { BatchRunner } from '../execute/batch-runner.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
-import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
+import { CONFIRM_SHARE, MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { NoRoomError } from '../response-room.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import type { BatchSender } from './batch-sender.ts'
-import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
+import { KNOWN_TERM, ResponseStatus, readOperation, writeError, writeOutcome } from './operation-messages.ts'
 
 const KEPT_BYTES = 1024 * 1024
 
 /** `readCommandBatch` reads plain requests only. */
 const NO_OPERATIONS = (): void => {}
+
+/** A response whose parts become known in any order. */
+class LateResponse {
+  readonly #parts: Buffer[] = []
+  #missing = 0
+  #send: ((response: Buffer) => void) | null = null
+  /** Approximate size of all parts. */
+  bytes = 0
+
+  /** Moves the content of the writer to the end. */
+  append(writer: ByteWriter): void {
+    if (writer.length > 0) this.#parts.push(Buffer.from(writer.view()))
+    this.bytes += writer.length
+    writer.reset()
+  }
+
+  /** Adds a part at the end. The returned function gets its content. */
+  reserve(): (part: Buffer) => void {
+    const index = this.#parts.push(NO_BYTES) - 1
+    this.#missing++
+    return (part) => {
+      this.#parts[index] = part
+      if (--this.#missing === 0) this.#send?.(Buffer.concat(this.#parts))
+    }
+  }
+
+  whenComplete(send: (response: Buffer) => void): void {
+    this.#send = send
+    if (this.#missing === 0) send(Buffer.concat(this.#parts))
+  }
+}
 
 export class BatchServer {
   readonly #context: Context
@@ -38,6 +69,8 @@ export class BatchServer {
   readonly #sender: BatchSender
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
+  /** What comes before `#response`. `null` unless a write of this batch waits for a replica. */
+  #late: LateResponse | null = null
   readonly #responses = new MemberBatchResponses(this.#response)
   readonly #runs: BatchRunner
   readonly #run = new OperationBatch()
@@ -84,12 +117,27 @@ export class BatchServer {
     const response = this.#response
     response.reset()
     if (this.#heldSlots.size > 0) this.#heldSlots.clear()
+    this.#late = null
     this.#execute(new ByteReader(body))
-    this.#sender.respond(response.view(), respond)
+    this.#respond(respond)
     if (response.capacity > KEPT_BYTES) {
       this.#response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
       this.#responses.writer = this.#response
     }
+  }
+
+  #respond(respond: (response: Buffer) => void): void {
+    if (this.#late === null) {
+      this.#sender.respond(this.#response.view(), respond)
+      return
+    }
+    this.#late.append(this.#response)
+    this.#late.whenComplete(respond)
+    this.#late = null
+  }
+
+  get #isFull(): boolean {
+    return this.#response.length + (this.#late?.bytes ?? 0) > MAX_BATCH_RESPONSE_BYTES
   }
 
   #execute(reader: ByteReader): void {
@@ -123,7 +171,7 @@ export class BatchServer {
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
     const count =
-      this.#response.length > MAX_BATCH_RESPONSE_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
+      this.#isFull ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
     const executed = count === 0 ? 0 : this.#runs.execute(run, this.#responses, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
@@ -141,7 +189,7 @@ export class BatchServer {
       return
     }
     this.#slot = slot
-    if (response.length > MAX_BATCH_RESPONSE_BYTES) operation.maxResultBytes = 0
+    if (this.#isFull) operation.maxResultBytes = 0
     const admission = ownership.admission(slot)
     if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
     if (admission !== 'execute' && operation.maxStaleMs > 0) {
@@ -149,11 +197,32 @@ export class BatchServer {
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || this.#isHeld(slot)) {
+    } else if (admission !== 'execute' || this.#isHeld(slot)) {
       response.u8(ResponseStatus.RetrySingle)
-    } else {
+    } else if (operation.ack === AckMode.Local) {
       this.#executor.run(operation, slot, 0, this.#done)
+    } else {
+      this.#runConfirmed(slot)
     }
+  }
+
+  #runConfirmed(slot: number): void {
+    this.#late ??= new LateResponse()
+    const late = this.#late
+    late.append(this.#response)
+    const fill = late.reserve()
+    const { keptBytesTotal } = this.#executor
+    // As for a single request of another member.
+    const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
+    this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
+      // This error comes at once.
+      if (error instanceof NoRoomError) this.#heldSlots.add(slot)
+      const writer = new ByteWriter(64)
+      if (error === null) writeOutcome(writer.u8(ResponseStatus.Done), outcome)
+      else writeError(writer, error)
+      fill(writer.view())
+    })
+    late.bytes += this.#executor.keptBytesTotal - keptBytesTotal
   }
 
   #isHeld(slot: number): boolean {

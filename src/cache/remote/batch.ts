@@ -45,6 +45,8 @@ export class Batch {
   name = ''
   /** The receiver is asked as a replica, and the batch has only reads. */
   isForCopy = false
+  /** It is for writes that wait for a replica, so its response may be late. */
+  awaitsReplica = false
   /** Unique for this member, and above 0. */
   number = 0
   deadlineMs = 0
@@ -71,6 +73,7 @@ export class Batch {
   /** Starts a new batch. */
   open(name: string, isForCopy: boolean, number: number, deadlineMs: number, receivedMs: number): this {
     this.isForCopy = isForCopy
+    this.awaitsReplica = false
     this.name = name
     this.number = number
     this.deadlineMs = deadlineMs
