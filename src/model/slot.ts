@@ -29,6 +29,10 @@ export function setUnshardedDatabases(databases: number): void {
   unshardedDatabases = databases
 }
 
+export function isAnyUnsharded(): boolean {
+  return unshardedDatabases !== 0
+}
+
 export function isSharded(database: number): boolean {
   return (unshardedDatabases & (1 << database)) === 0
 }

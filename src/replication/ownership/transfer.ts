@@ -26,6 +26,7 @@
 import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
+import { isAnyUnsharded, UNSHARDED_SLOT } from '../../model/slot.ts'
 import { forEachRun } from '../../model/slot-runs.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
@@ -124,7 +125,11 @@ export class OwnershipTransfer {
   /** Slots that should and can move to another member, by member. */
   #returns(nowMs: number): Map<string, SlotSet> {
     const returns = new Map<string, SlotSet>()
-    forEachRun(this.#context.table.primarySet(), this.#replicas.runEnd, (from, to) => {
+    const { self, table, view } = this.#context
+    const slots = table.primarySet()
+    // Clients keep their connections to this primary for days, and a move would forward them all.
+    if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
+    forEachRun(slots, this.#replicas.runEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
       if (target !== undefined) addToGroup(returns, target, from, to)
     })
