@@ -7,7 +7,7 @@
  * `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
  * latency, cluster, failover, stop, patience, unsharded, collections, sizes, invalidation, near,
- * console, scale, deployments, kubernetes and scenarios.
+ * console, scale, aside, deployments, kubernetes and scenarios.
  * `--report FILE` is the input of the last two.
  * `--traces FOLDER` has further traces for `misses` and `full`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
@@ -17,6 +17,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
+import { measureCacheAside } from './cache-aside.ts'
 import { measureCluster, measureFailovers, measurePatience, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
@@ -78,6 +79,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     const valkey = installed.has('valkey-server') ? [{ ...valkeyServer(), dialect: REDIS }] : []
     const memcache = installed.has('memcached') ? [{ ...memcached(), dialect: MEMCACHED }] : []
     return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...valkey, ...memcache], notes)
+  },
+
+  async aside(plan) {
+    return has('valkey-server') ? measureCacheAside(plan) : null
   },
 
   async deployments(plan) {
@@ -174,6 +179,7 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
+  'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench deployments': { page: MAIN_PAGE, names: ['deployments'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
   'bench scenarios': { page: 'docs/internals/kubernetes-tests.md', names: ['scenarios'] },
