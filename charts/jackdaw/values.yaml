@@ -228,6 +228,13 @@ service:
   # -- Addresses that the load balancer accepts, such as 10.0.0.0/8. Empty: all.
   loadBalancerSourceRanges: []
 
+# A second Service that leads to the primary of `options.unshardedDatabases`, so that no request is
+# forwarded. It has the ports of `service` for HTTP, Redis and text.
+primaryService:
+  # -- Create the Service `NAME-primary`. This also switches `service.removeDeadPods` on, with its
+  # permission.
+  enabled: false
+
 # gRPC has its own Service, because proxies choose HTTP/2 for each Service.
 grpcService:
   # -- Type of the Service for gRPC.

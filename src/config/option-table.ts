@@ -62,6 +62,7 @@ export interface Options {
   readonly kubernetesSelector: string | null
   readonly kubernetesStatefulSet: string | null
   readonly kubernetesServiceLabel: string | null
+  readonly kubernetesPrimaryLabel: string | null
   readonly podUid: string | null
   readonly zone: string | null
   readonly replicas: number
@@ -168,6 +169,8 @@ const LEAST_STORE_SHARE = 0.25
 /** The default of `maxInputBytes` is this share of `maxMemoryBytes`, up to a limit. */
 const DEFAULT_INPUT_SHARE = 1 / 16
 const MOST_DEFAULT_INPUT_BYTES = 128 * MIB
+
+const LABEL_NAME = /^(?:[a-z0-9.-]{1,253}\/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/
 
 /** The default of `maxValueBytes` for a store, unless other options allow less. */
 function valueBytesFor(maxMemoryBytes: number): number {
@@ -339,12 +342,18 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   kubernetesServiceLabel: {
     type: {
       kind: 'text',
-      pattern: /^(?:[a-z0-9.-]{1,253}\/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
+      pattern: LABEL_NAME,
       rule: 'the name of a label, such as jackdaw/in-service',
     },
     fallback: null,
     fallbackText: 'none',
     doc: 'A label with the value `true` that the client Services select. Members remove it from the pod of a dead member, and set it again when the member returns. Needs the permission to patch the pods.',
+  },
+  kubernetesPrimaryLabel: {
+    type: { kind: 'text', pattern: LABEL_NAME, rule: 'the name of a label, such as jackdaw/in-primary-service' },
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'A label with the value `true` that every new pod has. The primary of `unshardedDatabases` keeps it on its own pod only, so that a Service can select that pod. Needs `kubernetesServiceLabel`.',
   },
   podUid: {
     type: { kind: 'text', pattern: /^[A-Za-z0-9-]{1,64}$/, rule: 'a UID of 1 to 64 letters, digits and hyphens' },

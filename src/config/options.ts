@@ -214,6 +214,8 @@ function refuseDiscovery(options: Options, machine: Machine): void {
   if (discovery !== 'dns' && dnsName !== null) {
     throw new ConfigError(`discovery is "${discovery}", but dnsName is given: it is for discovery "dns"`)
   }
+  if (options.kubernetesPrimaryLabel !== null && options.kubernetesServiceLabel === null)
+    throw new ConfigError('kubernetesPrimaryLabel is given without kubernetesServiceLabel: give both')
   if (discovery !== 'kubernetes' && options.kubernetesServiceLabel !== null) {
     throw new ConfigError(
       `discovery is "${discovery}", but kubernetesServiceLabel is given: it is for discovery "kubernetes"`,

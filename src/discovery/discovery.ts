@@ -19,8 +19,11 @@ export interface Candidate {
   readonly isStopped: boolean
   /** The pod is being deleted (`deletionTimestamp`). */
   readonly stopping: boolean
-  /** The pod lacks the label of `Discovery.labels`. */
+  /** The pod lacks the label `service`. */
   readonly lacksLabel?: true
+  /** Only if the label `primary` is configured: the pod lacks it, and the pod is not ready. */
+  readonly lacksPrimaryLabel?: true
+  readonly isUnready?: true
 }
 
 export interface DiscoverySnapshot {
@@ -46,14 +49,18 @@ export interface DiscoveryEvents {
   gone(name: string, uid: string): void
 }
 
-/** The label that the client Services select. */
+/** `service`: all client Services select it. `primary`: the Service of the primary also does. */
+export type PodLabel = 'service' | 'primary'
+
 export interface PodLabels {
+  readonly hasPrimary: boolean
   /**
    * Sets or removes the label of the pod with this name and UID. Calls `done` once, with `null` on
    * success, unless the source is closed before.
    */
   set(
     pod: { readonly name: string; readonly uid: string },
+    label: PodLabel,
     isSet: boolean,
     done: (failure: ApiFailure | null) => void,
   ): void

@@ -4,7 +4,7 @@
  * `kubernetes.ts` is not exported, because the Kubernetes client needs tens of megabytes and 0.1 s
  * at the start. Import it only if it is used: `await import('./discovery/kubernetes.ts')`.
  */
-export type { Candidate, Discovery, DiscoveryEvents, DiscoverySnapshot, PodLabels } from './discovery.ts'
+export type { Candidate, Discovery, DiscoveryEvents, DiscoverySnapshot, PodLabel, PodLabels } from './discovery.ts'
 export {
   DnsDiscovery,
   type DnsDiscoveryOptions,

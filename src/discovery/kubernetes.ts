@@ -50,6 +50,8 @@ export interface KubernetesDiscoveryOptions {
   readonly gossipPort: number
   /** The label that the client Services select. Default: no label is read or changed. */
   readonly serviceLabel?: string | undefined
+  /** The label that the Service of the primary selects. Needs `serviceLabel`. */
+  readonly primaryLabel?: string | undefined
 }
 
 export class KubernetesDiscovery implements Discovery {
@@ -63,17 +65,19 @@ export class KubernetesDiscovery implements Discovery {
 
   /** Throws a `RangeError` if `selfUid` is empty. */
   constructor(options: KubernetesDiscoveryOptions) {
-    const { clock, random, logger, source, namespace, selector, statefulSet, selfUid, gossipPort, serviceLabel } =
-      options
+    const { clock, random, logger, source, namespace, selector, statefulSet, selfUid, gossipPort } = options
+    const { serviceLabel, primaryLabel } = options
     this.#logger = logger
-    this.#state = new StatefulSetPods({ statefulSet, selfUid, gossipPort, serviceLabel })
+    this.#state = new StatefulSetPods({ statefulSet, selfUid, gossipPort, serviceLabel, primaryLabel })
     const shared = { clock, random, logger, source }
     const space = encodeURIComponent(namespace)
     if (serviceLabel !== undefined) {
       this.labels = {
-        set: ({ name, uid }, isSet, done) => {
+        hasPrimary: primaryLabel !== undefined,
+        set: ({ name, uid }, label, isSet, done) => {
+          const key = label === 'primary' ? (primaryLabel as string) : serviceLabel
           // With the UID, the API refuses to change a later pod with this name.
-          const patch = { metadata: { uid, labels: { [serviceLabel]: isSet ? 'true' : null } } }
+          const patch = { metadata: { uid, labels: { [key]: isSet ? 'true' : null } } }
           const end = (failure: ApiFailure | null): void => {
             timer.cancel()
             call.abort()

@@ -35,6 +35,8 @@ export interface StatefulSetPodsOptions {
   readonly gossipPort: number
   /** The label that the client Services select, with the value `true`. */
   readonly serviceLabel?: string | undefined
+  /** The same for the Service of the primary. */
+  readonly primaryLabel?: string | undefined
 }
 
 /** The pod with this UID was deleted. */
@@ -73,6 +75,7 @@ interface PodObject {
   readonly status?: {
     readonly phase?: unknown
     readonly podIP?: unknown
+    readonly conditions?: unknown
     readonly containerStatuses?: readonly ContainerStatus[]
   }
 }
@@ -93,6 +96,7 @@ export class StatefulSetPods {
   readonly #selfUid: string
   readonly #gossipPort: number
   readonly #serviceLabel: string | undefined
+  readonly #primaryLabel: string | undefined
   /** By name, which is unique in a namespace. */
   readonly #pods = new Map<string, Pod>()
   /** A valid list was received. */
@@ -107,6 +111,7 @@ export class StatefulSetPods {
     this.#selfUid = options.selfUid
     this.#gossipPort = options.gossipPort
     this.#serviceLabel = options.serviceLabel
+    this.#primaryLabel = options.primaryLabel
   }
 
   /** Loaded means both collections. With the pods alone, no member would be expected. */
@@ -192,7 +197,7 @@ export class StatefulSetPods {
     if (typeof name !== 'string' || name === '' || uid === null) return null
     if (this.#pods.get(name)?.uid !== uid && !this.#owns(metadata?.ownerReferences)) return null
     const finished = status?.phase === 'Succeeded' || status?.phase === 'Failed'
-    const lacksLabel = this.#serviceLabel !== undefined && metadata?.labels?.[this.#serviceLabel] !== 'true'
+    const lacks = (label: string | undefined): boolean => label !== undefined && metadata?.labels?.[label] !== 'true'
     return {
       name,
       // Another pod may have the address of a finished one.
@@ -200,7 +205,9 @@ export class StatefulSetPods {
       uid,
       isStopped: finished || (status?.phase === 'Pending' && !hasRun(status.containerStatuses)),
       stopping: typeof metadata?.deletionTimestamp === 'string',
-      ...(lacksLabel ? { lacksLabel } : {}),
+      ...(lacks(this.#serviceLabel) ? { lacksLabel: true } : {}),
+      ...(lacks(this.#primaryLabel) ? { lacksPrimaryLabel: true } : {}),
+      ...(this.#primaryLabel !== undefined && !isReady(status?.conditions) ? { isUnready: true } : {}),
     }
   }
 
@@ -245,6 +252,12 @@ function isSame(a: Candidate, b: Candidate): boolean {
     a.address === b.address &&
     a.isStopped === b.isStopped &&
     a.stopping === b.stopping &&
-    a.lacksLabel === b.lacksLabel
+    a.lacksLabel === b.lacksLabel &&
+    a.lacksPrimaryLabel === b.lacksPrimaryLabel &&
+    a.isUnready === b.isUnready
   )
+}
+
+function isReady(conditions: unknown): boolean {
+  return Array.isArray(conditions) && conditions.some((one) => one?.type === 'Ready' && one.status === 'True')
 }

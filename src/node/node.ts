@@ -37,7 +37,7 @@ import { RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
-import { setUnshardedDatabases, slotOf } from '../model/slot.ts'
+import { setUnshardedDatabases, slotOf, UNSHARDED_SLOT } from '../model/slot.ts'
 import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { TimeHistory } from '../model/time-history.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
@@ -198,6 +198,7 @@ export class Node {
       calls: this.#relay,
       labels: parts.discovery.labels,
       size: () => members.view.size,
+      isPrimary: () => this.isPrimary(UNSHARDED_SLOT),
     })
     this.#links = new Links({
       self: () => this.#identity(),
@@ -244,7 +245,10 @@ export class Node {
         reach: this.#reach,
         mayStartFailover: () => this.#mayStartFailover(),
         startWaitMs: options.startWaitMs,
-        routesChanged: () => this.#cache.routesChanged(),
+        routesChanged: () => {
+          this.#cache.routesChanged()
+          this.#serviceLabel.reviewPrimary()
+        },
         replicaDropped: (entry) => this.#noteRemoval(entry),
         conflicted: ({ key, keyStart, keyEnd }) =>
           this.#removed.add(key, keyStart, keyEnd, 'conflict', this.#hybrid.stampMs()),

@@ -10,8 +10,12 @@
  *
  * Members take turns by name, so that one request is usually enough. A pod with the label is in the
  * Services only while it is ready.
+ *
+ * A second label, which every new pod has too, leads another Service to the primary of the
+ * unsharded databases. Only that primary changes it: it sets the label of its own pod, and once
+ * that pod serves, removes the label of the others. So the Service always has an endpoint.
  */
-import type { Candidate, DiscoverySnapshot, PodLabels } from '../discovery/index.ts'
+import type { Candidate, DiscoverySnapshot, PodLabel, PodLabels } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import { bool, decode, encode, struct, text, u48 } from '../lib/layout.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -29,12 +33,16 @@ export interface ServiceLabelParts {
   readonly labels: PodLabels | undefined
   /** The number of members that may be running, with this one. */
   readonly size: () => number
+  /** Whether this member executes the requests of the unsharded databases. */
+  readonly isPrimary: () => boolean
 }
 
 /** A change of the label of one pod. */
 interface Task {
   readonly pod: Pod
-  /** The death that calls for a removal. `null` if the label is to be set. */
+  readonly label: PodLabel
+  readonly isSet: boolean
+  /** The death that calls for the removal of the label `service`. Otherwise `null`. */
   readonly death: Member | null
   readonly sinceMs: number
   /** The next attempt is not earlier. Infinite during one, and after a removal. */
@@ -44,13 +52,19 @@ interface Task {
 
 type Pod = Candidate & { readonly name: string }
 
+const CHANGED: Readonly<Record<PodLabel, readonly [removed: string, set: string]>> = {
+  service: ['pod taken out of the Service', 'pod put back into the Service'],
+  primary: ['pod taken out of the Service of the primary', 'pod put into the Service of the primary'],
+}
+
 const PROCESS = struct({ name: text, generation: u48 })
 
 export class ServiceLabel {
   readonly #parts: ServiceLabelParts
   #pods: readonly Pod[] = []
-  /** By name of the pod. */
+  /** By name of the pod, for the labels `service` and `primary`. */
   readonly #tasks = new Map<string, Task>()
+  readonly #primaryTasks = new Map<string, Task>()
 
   constructor(parts: ServiceLabelParts) {
     this.#parts = parts
@@ -63,7 +77,8 @@ export class ServiceLabel {
 
   discovered({ candidates }: DiscoverySnapshot): void {
     this.#pods = candidates.filter((pod): pod is Pod => pod.name !== null && !pod.stopping)
-    for (const name of this.#tasks.keys()) if (!this.#pods.some((pod) => pod.name === name)) this.#tasks.delete(name)
+    for (const tasks of [this.#tasks, this.#primaryTasks])
+      for (const name of tasks.keys()) if (!this.#pods.some((pod) => pod.name === name)) tasks.delete(name)
   }
 
   /** Must be called after changes of pods and members, and once a second. O(members). */
@@ -80,6 +95,29 @@ export class ServiceLabel {
         if (nowMs >= task.notBeforeMs && nowMs >= task.sinceMs + this.#waitMs(task)) this.#attempt(task)
       }
     }
+    this.reviewPrimary()
+  }
+
+  /** Must be called when routes have changed. O(members). */
+  reviewPrimary(): void {
+    const { clock, isPrimary, labels, membership } = this.#parts
+    if (labels?.hasPrimary !== true) return
+    const own = isPrimary() ? this.#pods.find(({ uid }) => uid === membership.self().meta.uid) : undefined
+    const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && !own.isUnready
+    for (const pod of this.#pods) {
+      const member = membership.member(pod.name)
+      // A member that is out of reach may be the primary of another side, which keeps its label.
+      const isOutOfReach = member?.meta.uid === pod.uid && member.state !== 'alive'
+      const isWrong = pod === own ? pod.lacksPrimaryLabel : serves && !pod.lacksPrimaryLabel && !isOutOfReach
+      if (!isWrong) {
+        this.#primaryTasks.delete(pod.name)
+        continue
+      }
+      const known = this.#primaryTasks.get(pod.name)
+      const task = known?.pod.uid === pod.uid ? known : newTask(pod, 'primary', pod === own, null, clock.now())
+      this.#primaryTasks.set(pod.name, task)
+      if (clock.now() >= task.notBeforeMs) this.#attempt(task)
+    }
   }
 
   #taskFor(pod: Pod, nowMs: number): Task | null {
@@ -93,7 +131,7 @@ export class ServiceLabel {
       known?.pod.uid === pod.uid &&
       known.death?.generation === death?.generation &&
       known.death?.incarnation === death?.incarnation
-    return isSame ? known : { pod, death, sinceMs: nowMs, notBeforeMs: 0, hasFailed: false }
+    return isSame ? known : newTask(pod, 'service', death === null, death, nowMs)
   }
 
   /** The time that the members before this one have for a task. A pod sets its own label first. */
@@ -130,15 +168,11 @@ export class ServiceLabel {
 
   #change(task: Task): void {
     const { clock, labels, logger } = this.#parts
-    const { pod, death } = task
-    labels?.set(pod, death === null, (failure) => {
-      // The label is set until the API reports it.
+    const { pod, label, isSet, death } = task
+    labels?.set(pod, label, isSet, (failure) => {
+      // The change is repeated until the API reports it.
       if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
-      if (failure === null)
-        logger.info(
-          { pod: pod.name },
-          death === null ? 'pod put back into the Service' : 'pod taken out of the Service',
-        )
+      if (failure === null) logger.info({ pod: pod.name }, CHANGED[label][isSet ? 1 : 0])
       else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')
       task.hasFailed ||= failure !== null
     })
@@ -147,4 +181,8 @@ export class ServiceLabel {
   #alive(): Member[] {
     return this.#parts.membership.members().filter(({ state }) => state === 'alive')
   }
+}
+
+function newTask(pod: Pod, label: PodLabel, isSet: boolean, death: Member | null, sinceMs: number): Task {
+  return { pod, label, isSet, death, sinceMs, notBeforeMs: 0, hasFailed: false }
 }

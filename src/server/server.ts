@@ -405,6 +405,7 @@ async function openDiscovery(options: Options, { clock, random, logger }: Server
     selector: options.kubernetesSelector ?? '',
     statefulSet: options.kubernetesStatefulSet ?? '',
     serviceLabel: options.kubernetesServiceLabel ?? undefined,
+    primaryLabel: options.kubernetesPrimaryLabel ?? undefined,
     selfUid: options.podUid ?? '',
     gossipPort: options.gossipPort,
   })

@@ -204,7 +204,7 @@ scenario('discovery reports pods without the Service label, and changes it only 
   }
   const results: unknown[] = []
   for (const [i, isSet] of [true, false, true].entries()) {
-    discovery.labels?.set({ name: 'jackdaw-1', uid: 'uid-1' }, isSet, (failure) => results.push(failure))
+    discovery.labels?.set({ name: 'jackdaw-1', uid: 'uid-1' }, 'service', isSet, (failure) => results.push(failure))
     await world.until('the request', () => patches.length > i)
     await world.until('the result', () => results.length > i, i === 2 ? 1000 : 0)
   }

@@ -23,14 +23,16 @@ const POLL_MS = 500
 
 /**
  * Runs `event`, which replaces every pod, while the clients check their keys. Throws unless the
- * event succeeded, every response was correct, and every client had to reconnect.
+ * event succeeded, every response was correct, and every client had to reconnect. `service`: the
+ * Service for RESP and text.
  */
 export async function whileClientsAreChecked(
   { kube, settings, note }: Context,
   event: () => Promise<void>,
+  service: string = kube.name,
 ): Promise<void> {
   await remove(kube)
-  await kube.kubectl(['create', '--filename', '-'], { input: JSON.stringify(await manifest(kube, settings.image)) })
+  await kube.kubectl(['create', '--filename', '-'], { input: JSON.stringify(await manifest(kube, settings.image, service)) })
   const trouble: string[] = []
   try {
     await said(kube, 'checking', STARTED_WITHIN_MS)
@@ -78,11 +80,11 @@ async function remove(kube: Kube): Promise<void> {
   })
 }
 
-async function manifest(kube: Kube, image: string): Promise<object> {
+async function manifest(kube: Kube, image: string, service: string): Promise<object> {
   const metadata = { name: NAME }
   const services = {
-    E2E_RESP: `${kube.name}:6379`,
-    E2E_TEXT: `${kube.name}:31337`,
+    E2E_RESP: `${service}:6379`,
+    E2E_TEXT: `${service}:31337`,
     E2E_GRPC: `${kube.name}-grpc:50051`,
   }
   const container = {

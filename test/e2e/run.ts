@@ -12,6 +12,7 @@ import { Kube, NAMESPACE } from './kube.ts'
 import { Report } from './report.ts'
 import type { Context, Scenario } from './scenario.ts'
 import { apiAway } from './scenarios/api-away.ts'
+import { primaryService } from './scenarios/primary-service.ts'
 import { deadPodsRemoved } from './scenarios/dead-pods.ts'
 import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
@@ -68,6 +69,7 @@ const SCENARIOS: readonly Scenario[] = [
   nodeCrashed,
   nodeCut,
   deadPodsRemoved,
+  primaryService,
   apiAway,
   allDeleted,
   allKilledWithVolumes,

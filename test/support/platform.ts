@@ -12,12 +12,17 @@ interface Pod {
   stopping: boolean
   isStopped: boolean
   lacksLabel: boolean
+  lacksPrimaryLabel: boolean
 }
 
 export class Platform {
   replicas: number
   /** Members may change the label that the client Services select. */
   allowsLabels = false
+  /** There is also a Service of the primary. */
+  hasPrimaryLabel = false
+  /** The pods that are not ready. */
+  readonly #unready = new Set<string>()
   /** The time until a change of a label takes effect, and again until its response. */
   patchMs = 40
   /** Called when the process with the clock `by` asks for the removal. */
@@ -43,7 +48,8 @@ export class Platform {
   create(name: string, uid: string, address: string): void {
     const known = this.#pods.get(name)
     const lacksLabel = known?.uid === uid && known.lacksLabel
-    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel })
+    const lacksPrimaryLabel = known?.uid === uid && known.lacksPrimaryLabel
+    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel, lacksPrimaryLabel })
     this.#tell()
   }
 
@@ -79,6 +85,17 @@ export class Platform {
     return pod?.lacksLabel === true && !pod.stopping
   }
 
+  /** The pods that the Service of the primary selects, also unready ones and those that stop. */
+  primaryPods(): string[] {
+    return [...this.#pods.values()].filter((pod) => !pod.lacksLabel && !pod.lacksPrimaryLabel).map(({ name }) => name)
+  }
+
+  setReady(name: string, isReady: boolean): void {
+    if (isReady) this.#unready.delete(name)
+    else this.#unready.add(name)
+    this.#tell()
+  }
+
   get away(): boolean {
     return this.#away
   }
@@ -110,12 +127,13 @@ export class Platform {
 
   #labels(clock: HostClock): PodLabels {
     return {
-      set: ({ name, uid }, isSet, done) => {
-        if (!isSet) this.onLabelRemoved?.(name, clock)
+      hasPrimary: this.hasPrimaryLabel,
+      set: ({ name, uid }, label, isSet, done) => {
+        if (!isSet && label === 'service') this.onLabelRemoved?.(name, clock)
         clock.after(this.patchMs, () => {
           const pod = this.#pods.get(name)
           const isDone = this.#reaches(clock) && pod?.uid === uid
-          if (isDone) pod.lacksLabel = !isSet
+          if (isDone) pod[label === 'service' ? 'lacksLabel' : 'lacksPrimaryLabel'] = !isSet
           if (isDone) this.#tell()
           clock.after(this.patchMs, () => done(isDone ? null : { status: 0, message: 'no response' }))
         })
@@ -127,13 +145,15 @@ export class Platform {
     return {
       isLoaded: true,
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
-      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, lacksLabel }) => ({
+      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, ...pod }) => ({
         name,
         uid,
         address: this.#lags ? null : address,
         stopping,
         isStopped: isStopped || this.#lags,
-        ...(lacksLabel ? { lacksLabel } : {}),
+        ...(pod.lacksLabel ? { lacksLabel: true } : {}),
+        ...(pod.lacksPrimaryLabel ? { lacksPrimaryLabel: true } : {}),
+        ...(this.#unready.has(name) ? { isUnready: true } : {}),
       })),
     }
   }

@@ -8,5 +8,7 @@ options:
   evictionPolicy: noeviction
   ack: replica
   partition: refuse
+primaryService:
+  enabled: true
 persistence:
   enabled: true

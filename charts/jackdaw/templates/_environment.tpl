@@ -25,9 +25,13 @@
   value: app.kubernetes.io/name={{ include "jackdaw.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
 - name: JACKDAW_KUBERNETES_STATEFUL_SET
   value: {{ include "jackdaw.fullname" . }}
-{{- if .Values.service.removeDeadPods }}
+{{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
 - name: JACKDAW_KUBERNETES_SERVICE_LABEL
   value: {{ include "jackdaw.serviceLabel" . }}
+{{- end }}
+{{- if .Values.primaryService.enabled }}
+- name: JACKDAW_KUBERNETES_PRIMARY_LABEL
+  value: {{ include "jackdaw.primaryLabel" . }}
 {{- end }}
 {{- else }}
 - name: JACKDAW_DNS_NAME

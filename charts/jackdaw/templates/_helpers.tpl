@@ -23,10 +23,13 @@ endpoints when service.removeDeadPods is switched on.
 */}}
 {{- define "jackdaw.serviceLabel" -}}jackdaw/in-service{{- end -}}
 
+{{/* The label that every new pod has, until the primary removes it from the other pods. */}}
+{{- define "jackdaw.primaryLabel" -}}jackdaw/in-primary-service{{- end -}}
+
 {{/* The selector of the Services for clients. */}}
 {{- define "jackdaw.clientSelector" -}}
 {{ include "jackdaw.selectorLabels" . }}
-{{- if .Values.service.removeDeadPods }}
+{{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
 {{ include "jackdaw.serviceLabel" . }}: "true"
 {{- end }}
 {{- end -}}

@@ -42,6 +42,7 @@ seeds: ""
 discovery: discovery
 dns-name: ""
 kubernetes-namespace: ""
+kubernetes-primary-label: primaryService.enabled
 kubernetes-selector: ""
 kubernetes-service-label: service.removeDeadPods
 kubernetes-stateful-set: ""

@@ -113,6 +113,14 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- end -}}
 {{- $_ := set $ports $port $name -}}
 {{- end -}}
+{{- if $values.primaryService.enabled -}}
+{{- if ne $values.discovery "kubernetes" -}}
+{{- fail (printf "primaryService.enabled is true, but discovery is %s, which has no access to the Kubernetes API: use discovery kubernetes" $values.discovery) -}}
+{{- end -}}
+{{- if has (toString $values.options.unshardedDatabases) (list "none" "<nil>" "") -}}
+{{- fail "primaryService.enabled is true, but all databases are sharded, so no pod is their only primary: set options.unshardedDatabases" -}}
+{{- end -}}
+{{- end -}}
 {{- with $values.service -}}
 {{- if and .removeDeadPods (ne $values.discovery "kubernetes") -}}
 {{- fail (printf "service.removeDeadPods is true, but discovery is %s, which has no access to the Kubernetes API: use discovery kubernetes" $values.discovery) -}}

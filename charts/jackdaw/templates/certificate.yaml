@@ -18,7 +18,7 @@ spec:
     rotationPolicy: Always
   usages: [digital signature, server auth]
   dnsNames:
-    {{- range list $name (printf "%s-grpc" $name) }}
+    {{- range list $name (printf "%s-grpc" $name) (ternary (printf "%s-primary" $name) "" .Values.primaryService.enabled) | compact }}
     - {{ . }}
     - {{ . }}.{{ $namespace }}
     - {{ . }}.{{ $namespace }}.svc

@@ -13,9 +13,9 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch]
-  {{- if .Values.service.removeDeadPods }}
-  # For the label of dead pods. The list has every name that a pod of this release can have, so that
-  # it also holds after `kubectl scale`.
+  {{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
+  # For the labels that Services select. The list has every name that a pod of this release can have,
+  # so that it also holds after `kubectl scale`.
   - apiGroups: [""]
     resources: [pods]
     verbs: [patch]

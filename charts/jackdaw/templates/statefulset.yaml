@@ -37,6 +37,9 @@ spec:
       labels:
         {{- include "jackdaw.selectorLabels" . | nindent 8 }}
         {{ include "jackdaw.serviceLabel" . }}: "true"
+        {{- if .Values.primaryService.enabled }}
+        {{ include "jackdaw.primaryLabel" . }}: "true"
+        {{- end }}
         {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

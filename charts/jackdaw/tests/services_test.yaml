@@ -3,6 +3,7 @@ templates:
   - templates/service.yaml
   - templates/service-grpc.yaml
   - templates/service-headless.yaml
+  - templates/service-primary.yaml
 release:
   name: jackdaw
 tests:
@@ -60,6 +61,17 @@ tests:
         equal: { path: 'spec.selector["jackdaw/in-service"]', value: "true" }
       - template: templates/service-headless.yaml
         notExists: { path: 'spec.selector["jackdaw/in-service"]' }
+  - it: selects both labels in the Service of the primary, and only one in the others
+    set:
+      primaryService.enabled: true
+      options.unshardedDatabases: all
+    asserts:
+      - template: templates/service-primary.yaml
+        isSubset:
+          path: spec.selector
+          content: { jackdaw/in-service: "true", jackdaw/in-primary-service: "true" }
+      - template: templates/service.yaml
+        notExists: { path: 'spec.selector["jackdaw/in-primary-service"]' }
   - it: lets members find each other before they are ready
     template: templates/service-headless.yaml
     asserts:

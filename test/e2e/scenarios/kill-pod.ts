@@ -89,7 +89,7 @@ export const rolledAfterKill: Scenario = {
   },
 }
 
-async function kill({ settings, kube }: Context, pod: string): Promise<void> {
+export async function kill({ settings, kube }: Context, pod: string): Promise<void> {
   if (settings.kill !== null) {
     await runWords(settings.kill, [pod])
     return

@@ -1,0 +1,71 @@
+/** The Service of the primary selects one pod, and always at least one. */
+import '../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import { type Cluster, cluster } from '../support/cluster.ts'
+
+const test = suite('simulation: the label of the primary')
+
+function scenario(name: string, play: (run: Cluster, primary: () => string) => void): void {
+  test(name, () => {
+    const run = cluster({ nodes: 3, seed: 1, node: { unshardedDatabases: 1 } })
+    run.platform.allowsLabels = run.platform.hasPrimaryLabel = true
+    run.startAll()
+    run.untilReady()
+    run.clock.advance(10_000)
+    const primary = (): string => run.instances.values().find(({ node }) => node.isPrimary(UNSHARDED_SLOT))?.name ?? ''
+    assert.equal(run.platform.primaryPods(), [primary()])
+    play(run, primary)
+    run.close()
+  })
+}
+
+scenario('the Service has a pod throughout a rolling update, and the primary stays afterwards', (run, primary) => {
+  let isRolled = false
+  run.roll(() => {
+    isRolled = true
+  })
+  const look = (): boolean => {
+    assert.not.equal(run.platform.primaryPods(), [])
+    return isRolled
+  }
+  run.runUntil(look, 300_000, 'the update')
+  const after = primary()
+  run.clock.advance(60_000)
+  assert.equal([primary(), run.platform.primaryPods()], [after, [after]])
+})
+
+scenario('a killed primary is replaced in the Service, and does not return to it', (run, primary) => {
+  const killed = run.instance(primary())
+  run.kill(killed.name, true)
+  run.clock.advance(4500)
+  const successor = primary()
+  assert.equal(run.platform.primaryPods(), [successor])
+  run.start(killed.name, { inPlaceOf: killed })
+  run.clock.advance(60_000)
+  assert.equal([primary(), run.platform.primaryPods()], [successor, [successor]])
+})
+
+scenario('other pods keep the label until the pod of the primary is ready', (run, primary) => {
+  const other = [...run.instances.keys()].find((name) => name !== primary()) as string
+  run.platform.setReady(primary(), false)
+  run.kill(other)
+  run.start(other)
+  run.clock.advance(10_000)
+  assert.equal(run.platform.primaryPods().sort(), [other, primary()].sort())
+  run.platform.setReady(primary(), true)
+  run.clock.advance(1500)
+  assert.equal(run.platform.primaryPods(), [primary()])
+})
+
+scenario('the label follows a failover without the API when the API is back', (run, primary) => {
+  run.platform.away = true
+  run.kill(primary(), true)
+  run.clock.advance(15_000)
+  run.platform.away = false
+  run.clock.advance(4000)
+  assert.equal(run.platform.primaryPods(), [primary()])
+})
+
+test.run()
