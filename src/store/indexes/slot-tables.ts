@@ -346,5 +346,5 @@ function unitsFor(capacity: number): number {
 
 /** The capacity for `count` entries with room to grow. */
 function grown(count: number): number {
-  return Math.min(MAX_BUCKET, count + Math.max(2, count >>> 3))
+  return Math.min(MAX_BUCKET, count + Math.max(2, Math.min(8, count >>> 2), count >>> 3))
 }
