@@ -57,7 +57,10 @@ export async function measureCacheAside({ rounds, quick }: Plan): Promise<Sectio
   }
   const cpu = ({ cpuMicros }: Sample): number => cpuMicros
   const cell = (what: string, name: string): string =>
-    `${decimals(samples.median(what, name, cpu), 1)} (${Math.round(100 * samples.median(what, name, (one) => one.missShare))} %)`
+    `${decimals(samples.median(what, name, cpu), 1)} (${decimals(
+      samples.median(what, name, (one) => 100 * one.missShare),
+      0,
+    )} %)`
   const pair = (what: string, rival: string, ours: string): string[] => [
     cell(what, rival),
     cell(what, ours),

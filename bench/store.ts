@@ -184,6 +184,9 @@ function pauses(subject: Subject): Figures {
 function searches(store: Store): Figures {
   const kinds: (readonly [string, number])[] = []
   for (const prefix of ['', `${NAME}8`]) for (let digits = 0; digits <= 6; digits++) kinds.push([prefix, digits])
+  // Builds both indexes.
+  store.prepareSearch({ prefix: Buffer.alloc(0), suffix: Buffer.from('0'), after: null }, START_MS, STEPS)
+  while (store.sweep(START_MS, STEPS, () => false));
   let worstCall = 0
   const page = (prefix: string, suffix: string): number => {
     const begun = elapsedMs()

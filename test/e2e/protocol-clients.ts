@@ -32,7 +32,9 @@ export async function whileClientsAreChecked(
   service: string = kube.name,
 ): Promise<void> {
   await remove(kube)
-  await kube.kubectl(['create', '--filename', '-'], { input: JSON.stringify(await manifest(kube, settings.image, service)) })
+  await kube.kubectl(['create', '--filename', '-'], {
+    input: JSON.stringify(await manifest(kube, settings.image, service)),
+  })
   const trouble: string[] = []
   try {
     await said(kube, 'checking', STARTED_WITHIN_MS)

@@ -228,7 +228,9 @@ test('forwarded writes that wait for a replica share a round trip, and delay no 
     for (const operation of operations) {
       operation.batch = batch
       assert.ok(batch === 0 || third.cache.keepsOrder(operation))
-      third.cache.execute(operation, (error, outcome) => told.push(error?.code ?? `${outcome?.entry?.valueBytes() ?? 'ok'}`))
+      third.cache.execute(operation, (error, outcome) =>
+        told.push(error?.code ?? `${outcome?.entry?.valueBytes() ?? 'ok'}`),
+      )
       batch = operation.batch
     }
   }

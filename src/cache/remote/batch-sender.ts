@@ -185,7 +185,8 @@ export class BatchSender {
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
-      if (!batch.awaitsReplica && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS) this.#collecting.push(batch)
+      if (!batch.awaitsReplica && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS)
+        this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
     if (this.#collecting.length > 0) this.#sendCollectedLater()

@@ -170,8 +170,7 @@ export class BatchServer {
    */
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
-    const count =
-      this.#isFull ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
+    const count = this.#isFull ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
     const executed = count === 0 ? 0 : this.#runs.execute(run, this.#responses, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1

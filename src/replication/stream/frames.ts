@@ -69,7 +69,12 @@ function encodeProgress(writer: ByteWriter, { echo, hasChanges, isAwaited, index
 export function decodeProgress(reader: ByteReader): Progress {
   const echo = reader.u48()
   const flags = reader.u8()
-  return { echo, hasChanges: (flags & HAS_CHANGES) !== 0, isAwaited: (flags & IS_AWAITED) !== 0, indexes: flags >> INDEXES_SHIFT }
+  return {
+    echo,
+    hasChanges: (flags & HAS_CHANGES) !== 0,
+    isAwaited: (flags & IS_AWAITED) !== 0,
+    indexes: flags >> INDEXES_SHIFT,
+  }
 }
 
 const NO_ENTRY = new Entry()

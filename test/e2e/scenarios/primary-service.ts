@@ -1,4 +1,4 @@
-/** With `primaryService.enabled`, a second Service follows the primary of the unsharded databases. */
+/** A second Service follows the primary of the unsharded databases. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withRelease } from '../helm.ts'
 import type { Kube } from '../kube.ts'

@@ -66,7 +66,12 @@ test('indexes have every key although entries are written, moved and evicted whi
     for (let i = 0; i < 30_000; i++) write()
     assert.not.ok(scene.store.prepareSearch(queryOf('', '77'), scene.nowMs, 1), 'there was no index')
     while (scene.sweep(50)) for (let i = 0; i < 30; i++) write()
-    for (const [prefix, suffix] of [['', ''], ['key:1', ''], ['', '77'], ['{tag}', '123']] as const)
+    for (const [prefix, suffix] of [
+      ['', ''],
+      ['key:1', ''],
+      ['', '77'],
+      ['{tag}', '123'],
+    ] as const)
       scene.assertFinds(prefix, suffix)
     scene.nowMs += UNUSED_INDEX_MS
     scene.sweep(50)

@@ -154,10 +154,7 @@ for (const reversed of [false, true]) {
     for (const key of keys) bench.add(key)
     bench.check()
     const full = (4 * 256) / 254
-    assert.ok(
-      [...bench.order.leaves()].length * 1024 < full * keys.length + 1_024,
-      'leaves filled in order are full',
-    )
+    assert.ok([...bench.order.leaves()].length * 1024 < full * keys.length + 1_024, 'leaves filled in order are full')
     for (const [i, key] of keys.entries()) {
       bench.remove(key)
       if (i % 24_999 === 0) bench.check()
