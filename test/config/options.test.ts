@@ -68,6 +68,7 @@ test('all options have defaults', () => {
     kubernetesSelector: null,
     kubernetesStatefulSet: null,
     kubernetesServiceLabel: null,
+    kubernetesPrimaryLabel: null,
     podUid: null,
     zone: null,
     replicas: 1,
@@ -312,6 +313,7 @@ test('contradicting options are rejected', () => {
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
     [kubernetes, 'kubernetesStatefulSet is not given'],
     [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
+    [['--kubernetes-primary-label=leads'], 'kubernetesPrimaryLabel is given'],
     [
       ['--max-value-bytes', '17MiB'],
       'maxBodyBytes is 23068672, but a value of maxValueBytes, which is 17825792, must fit into it as base64',

@@ -371,7 +371,7 @@ test('a message that is truncated at any byte is malformed', () => {
 })
 
 test('a page with a count of four billion entries ends with its data', () => {
-  assert.throws(() => decode(SCAN.response, new ByteWriter().u8(0).u8(0).u32(0xffffffff).toBuffer()), malformed)
+  assert.throws(() => decode(SCAN.response, new ByteWriter().u8(0).u8(1).u8(0).u32(0xffffffff).toBuffer()), malformed)
 })
 
 test('a length never exceeds the received data', () => {

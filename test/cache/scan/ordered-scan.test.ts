@@ -247,7 +247,7 @@ test('a scan with few matches searches in time slices', () => {
   const a = cluster.member('a')
   let searches = 0
   const search: Store['search'] = () => (++searches < 20_000 ? Buffer.from(String(searches).padStart(6, '0')) : null)
-  const context = { ...a.context(TIMEOUT_MS), store: { search } as unknown as Store }
+  const context = { ...a.context(TIMEOUT_MS), store: { search, prepareSearch: () => true } as unknown as Store }
   const orderedScan = new OrderedScan(context, new FanOut(context))
   const answers: string[] = []
   orderedScan
@@ -262,6 +262,20 @@ test('a scan with few matches searches in time slices', () => {
   assert.ok(searchesOfOthersTurn <= 2, `${searchesOfOthersTurn} before anybody else had a turn`)
   assert.equal(answers, ['0 entries, done true'])
   assert.is(searches, 20_000)
+})
+
+test('a scan outlasts its time limit while a member builds its index', () => {
+  const cluster = new ScanCluster()
+  cluster.put('key')
+  const { store } = cluster.member('b')
+  const prepare = store.prepareSearch.bind(store)
+  const readyMs = cluster.clock.now() + 3 * TIMEOUT_MS
+  store.prepareSearch = (...args) => cluster.clock.now() >= readyMs && prepare(...args)
+  // Each step of the index takes time.
+  cluster.clock.soon = (fn) => void cluster.clock.after(1, fn)
+  const page = cluster.next(cluster.scan(), 4 * TIMEOUT_MS)
+  assert.is(typeof page === 'string' ? page : page.entries.length, 1)
+  assert.ok(cluster.clock.now() >= readyMs)
 })
 
 test('a slot that moves from a member ahead to one that has finished is read there', () => {
