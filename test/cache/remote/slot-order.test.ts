@@ -85,6 +85,27 @@ test('an operation with a lost response is not repeated after a later write of t
   assert.is(all.member('b').written.length, 3)
 })
 
+test('a script with a lost response is not repeated', () => {
+  const all = cluster()
+  let runs = 0
+  all.cache('b').handleAtomic(() => Buffer.of(++runs))
+  all.network.failing.set('b', 'answer lost')
+  let code = ''
+  all.cache('a').atomically({
+    ...{ keys: [Buffer.from('{k}x')], stores: true, ack: AckMode.Local, requester: null, origin: '' },
+    run: () => {},
+    encode: () => Buffer.of(),
+    onResult: () => {},
+    done: (error) => {
+      code = error?.code ?? 'done'
+    },
+  })
+  all.clock.advance(3)
+  all.network.failing.clear()
+  all.clock.advance(1000)
+  assert.equal([runs, code], [1, 'OUTCOME_UNKNOWN'])
+})
+
 test('an operation that waits behind another one is not sent after its time limit', () => {
   const all = cluster()
   all.member('b').routes.set(SLOT, null)
