@@ -86,6 +86,7 @@ async function attack(main: string, limitMib: number, seconds: number): Promise<
       console.error(`  ${name}: ${mib(singleBytes)} MiB`)
     }
     const peakBytes = await during(Object.values(ATTACKS), 3 * seconds * 1000)
+    console.error(`  all at once: ${mib(peakBytes)} MiB`)
     await victim.settledBytes(3000)
     const client = await RawClient.connect({ host: HOST, port: victim.port })
     await client.ask('FLUSHALL')
