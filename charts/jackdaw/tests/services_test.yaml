@@ -78,6 +78,7 @@ tests:
       - equal: { path: spec.clusterIP, value: None }
       - equal: { path: spec.publishNotReadyAddresses, value: true }
   - it: selects only pods of its own release
+    templates: [templates/service.yaml, templates/service-grpc.yaml, templates/service-headless.yaml]
     release:
       name: other-jackdaw
     asserts:
