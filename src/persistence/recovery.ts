@@ -68,7 +68,7 @@ const MIN_SPARE_BYTES = 1024 * 1024
 const MIN_SLOTS = SLOT_COUNT / 64
 const SWEEP_STEPS = 1024
 
-type StoreFigure = 'maxBytes' | 'allocatedBytes' | 'entries' | 'tombstones' | 'evictedTotal' | 'expiredTotal'
+type StoreFigure = 'maxBytes' | 'evictedTotal' | 'expiredTotal'
 
 /** What recovery needs of the store. */
 export interface RecoveredStore {

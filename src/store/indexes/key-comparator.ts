@@ -33,8 +33,8 @@ export class KeyComparator {
     return this.begins(address, key) ? 0 : this.compare(address, key, 0, key.length)
   }
 
-  /** Length of the common prefix of two stored keys, up to `limit`. */
-  commonPrefixLength(a: number, b: number, limit: number = Number.POSITIVE_INFINITY): number {
+  /** Length of the common prefix of two stored keys. */
+  commonPrefixLength(a: number, b: number): number {
     const records = this.#records
     const ofA = records.bytesOf(a)
     const ofB = records.bytesOf(b)
@@ -42,7 +42,7 @@ export class KeyComparator {
     const startB = records.keyStart(b)
     const lengthA = records.keyLength(a)
     const lengthB = records.keyLength(b)
-    const most = Math.min(lengthA, lengthB, limit)
+    const most = Math.min(lengthA, lengthB)
     let shared = 0
     if (this.reversed) {
       while (shared < most && ofA[startA + lengthA - 1 - shared] === ofB[startB + lengthB - 1 - shared]) shared++

@@ -144,7 +144,7 @@ export class Leaves {
   /** Loads the beginning of each entry into the cache. */
   prefetch(at: number): void {
     const first = this.#firstWordAt(at)
-    this.#records.prefetch(this.#wordsAt(at), first, first + (this.#directory.counts[at] as number), 1)
+    this.#records.prefetch(this.#wordsAt(at), first, first + (this.#directory.counts[at] as number))
   }
 
   #wordsAt(at: number): Uint32Array {

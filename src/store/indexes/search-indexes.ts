@@ -101,7 +101,7 @@ export class SearchIndexes {
     const part = this.#parts.find((one) => !one.cursor.isAtEnd && this.#active.includes(one))
     if (part === undefined) return false
     const addresses = Uint32Array.from(part.cursor.next(steps))
-    this.#records.prefetch(addresses, 0, addresses.length, 1)
+    this.#records.prefetch(addresses, 0, addresses.length)
     for (const address of addresses) {
       if (this.#spare.length === 0) this.#addSpare(this.#arena.allocate(LEAF_UNITS) || this.#allocateAboveLimit())
       this.#insertInto(part.index, address)

@@ -243,12 +243,12 @@ export class RecordLayout {
   /**
    * Reads one word of the header and one of the key of each entry, to load them into the cache.
    * Independent reads overlap in the processor, so this takes a tenth of the time that comparing
-   * the keys would wait. `addresses` has an address at every `step` from `from` to `to`.
+   * the keys would wait. The entries are `addresses[from, to)`.
    */
-  prefetch(addresses: Uint32Array, from: number, to: number, step: number): void {
+  prefetch(addresses: Uint32Array, from: number, to: number): void {
     const { words: segments, shift, mask } = this.#arena
     let sum = 0
-    for (let at = from; at < to; at += step) {
+    for (let at = from; at < to; at++) {
       const address = addresses[at] as number
       const entry = segments[address >>> shift] as Uint32Array
       const head = (address & mask) << 1
