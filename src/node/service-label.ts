@@ -13,7 +13,7 @@
  *
  * A second label, which every new pod has too, leads another Service to the primary of the
  * unsharded databases. Only that primary changes it: it sets the label of its own pod, and once
- * that pod serves, removes the label of the others. So the Service always has an endpoint.
+ * that pod serves, removes the label of the others. A removal never leaves the Service empty.
  */
 import type { Candidate, DiscoverySnapshot, PodLabel, PodLabels } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'

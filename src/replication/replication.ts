@@ -160,7 +160,7 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
-      // The others would take the slots over again, and count its copies as lost.
+      // A member that has left is about to exit, and its slots would need a second failover.
       mayStartFailover: () => !this.#fence.hasLeft && options.mayStartFailover(),
       isFenced: () => this.#fence.isFenced,
       mayCopiesReturn: () =>

@@ -211,10 +211,10 @@ export class BatchServer {
     late.append(this.#response)
     const fill = late.reserve()
     const { keptBytesTotal } = this.#executor
-    // As for a single request of another member.
+    // The same time limit as for a single forwarded request (`RequestRouter.serve`).
     const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
     this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
-      // This error comes at once.
+      // `NoRoomError` is reported synchronously, before the next operation of the batch runs.
       if (error instanceof NoRoomError) this.#heldSlots.add(slot)
       const writer = new ByteWriter(64)
       if (error === null) writeOutcome(writer.u8(ResponseStatus.Done), outcome)

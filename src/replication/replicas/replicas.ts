@@ -151,7 +151,7 @@ export class Replicas {
    * caller sets the version. `delta`: how the value follows from the previous one.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
-    // The only member saves a read of memory that is rarely in the CPU's cache.
+    // A single member skips the lookup by slot, which usually misses the CPU cache.
     const replicas = this.#senders.size === 0 ? NOBODY : this.of(slot)
     if (replicas.length > 0 && !this.#evictions.admit(entry, slot, replicas)) return 'full'
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)

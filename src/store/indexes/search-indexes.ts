@@ -1,6 +1,6 @@
 /**
- * Search indexes: the sorted indexes of keys and of reversed keys. Each one costs a write of a new
- * key as much as all its other work, so it exists only while it is used.
+ * Search indexes: the sorted indexes of keys and of reversed keys. Updating both takes half of the
+ * time of storing a new key, so an index exists only while it is used.
  *
  * The first use begins to build the index in steps. A cursor divides the entries: those that it has
  * passed are in the index, and writes keep that part up to date. After `UNUSED_INDEX_MS` without a

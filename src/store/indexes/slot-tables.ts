@@ -344,7 +344,7 @@ function unitsFor(capacity: number): number {
   return capacity + PAIRS / 2
 }
 
-/** The capacity for `count` entries with room to grow. */
+/** The capacity for `count` entries: a quarter more in a small bucket, an eighth in a large one. */
 function grown(count: number): number {
   return Math.min(MAX_BUCKET, count + Math.max(2, Math.min(8, count >>> 2), count >>> 3))
 }
