@@ -10,11 +10,15 @@
  * names of fields, invalid bytes become U+FFFD. Infinite scores are "inf" and "-inf".
  */
 import { isUtf8 } from 'node:buffer'
+import { ByteWriter } from '../lib/bytes.ts'
 import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import { formatStreamId } from '../model/stream-id.ts'
 import { Collection } from './collection.ts'
 import { StringReader } from './item-encoding.ts'
 import { Stream } from './streams/stream.ts'
+
+/** A first estimate, with room for quotes and commas. */
+const TEXT_PER_STORED_BYTE = 1.1
 
 const collection = new Collection()
 
@@ -23,13 +27,21 @@ export function showAsJson(entry: Entry): Entry {
   const { kind, value, valueStart, valueEnd } = entry
   if (!isCollection(kind)) return entry
   const { items } = collection.open(value, valueStart, valueEnd)
-  const parts: string[] = []
+  // The text of a large collection would not fit into the heap as one string.
+  const out = new ByteWriter(Math.ceil((valueEnd - valueStart) * TEXT_PER_STORED_BYTE))
+  const write = (part: string): void => {
+    const at = out.claim(Buffer.byteLength(part))
+    out.buffer.write(part, at)
+  }
+  const add = (item: string): void => write(out.length === 1 ? item : `,${item}`)
+  write(kind === ValueKind.Hash ? '{' : '[')
   if (kind === ValueKind.Stream) {
     const stream = new Stream().open(collection)
-    for (let more = stream.first(); more; more = stream.next()) parts.push(entryText(stream))
-  } else for (let more = items.first(); more; more = items.next()) parts.push(itemText())
+    for (let more = stream.first(); more; more = stream.next()) add(entryText(stream))
+  } else for (let more = items.first(); more; more = items.next()) add(itemText())
+  write(kind === ValueKind.Hash ? '}' : ']')
   entry.kind = ValueKind.Json
-  return entry.setValue(Buffer.from(kind === ValueKind.Hash ? `{${parts.join()}}` : `[${parts.join()}]`))
+  return entry.setValue(out.view())
 }
 
 function itemText(): string {
