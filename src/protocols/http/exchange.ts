@@ -14,6 +14,7 @@ import { CacheError, type Done, publicCode } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ClientLogin, type ClientLoginParts, type Grant, type LoginDone } from '../connections/client-login.ts'
+import type { Room } from '../connections/room-queue.ts'
 import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
@@ -166,6 +167,11 @@ export class Exchange implements Requester {
 
   get gone(): boolean {
     return this.#connection.gone
+  }
+
+  /** The share of this request in the memory of all clients. It is released with the response. */
+  get room(): Room {
+    return this.#connection.room
   }
 
   get isHead(): boolean {

@@ -22,11 +22,11 @@ import {
   QUOTE,
 } from '../../requests/json-scanner.ts'
 
-/**
- * Maximum number of pairs in a body. Each pair uses a few hundred bytes while the request runs,
- * many times the size of the smallest pair in the body.
- */
+/** Maximum number of pairs in a body. */
 export const MAX_PAIRS = 100_000
+
+/** Memory that a pair uses while its request runs: many times the smallest pair in a body. */
+const PAIR_BYTES = 450
 
 /** Maximum number of keys in a list. */
 export const MAX_KEYS = 10_000
@@ -73,6 +73,15 @@ export class PairReader {
     this.#ack = ack
     this.#requester = requester
     this.#scanner = new JsonScanner(body)
+  }
+
+  /** Upper bound for the memory of the pairs that have not been read. O(pairs). */
+  get unreadPairBytes(): number {
+    const body = this.#body
+    let pairs = 0
+    for (let at = body.indexOf(COLON, this.#scanner.at); at !== -1 && pairs < MAX_PAIRS; pairs++)
+      at = body.indexOf(COLON, at + 1)
+    return pairs * PAIR_BYTES
   }
 
   /**

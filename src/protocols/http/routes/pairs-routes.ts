@@ -6,6 +6,7 @@
 import type { SetManyResult } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
+import { clientGone } from '../../../cache/response-room.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -201,11 +202,18 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   readAndSet(exchange, new PairReader(body, ttlMs, cache.limits, ack, exchange), tags)
 }
 
-/** Reads one slice of the body in each turn of the event loop, and then sets the pairs. */
+/**
+ * Reads one slice of the body in each turn of the event loop, and then sets the pairs. Pairs take
+ * far more memory than their text, so a body of several slices first waits for room (backpressure).
+ */
 function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
   try {
     if (!reader.read()) {
-      exchange.context.clock.soon(() => readAndSet(exchange, reader, tags))
+      const { context, room } = exchange
+      const readOn = (): void => context.clock.soon(() => readAndSet(exchange, reader, tags))
+      if (room.account.isClosed) throw clientGone()
+      if (room.isTaken) readOn()
+      else room.wait(reader.unreadPairBytes, (error) => (error === null ? readOn() : exchange.fail(error)))
       return
     }
     const requests = tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags }))
