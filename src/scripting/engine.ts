@@ -58,8 +58,8 @@ export class ScriptEngine {
   readonly #started: string[] = []
   /** By how much the instances of these scripts have grown. */
   #sharedBytes = 0
-  /** The memory that instances have got since the last collection. */
-  #allocatedBytes = 0
+  /** The memory of the instances that were dropped since the last garbage collection. */
+  #droppedBytes = 0
   /** Scripts that begin when others end. */
   readonly #queue: { readonly user: string; readonly begin: () => void }[] = []
   /** Loaded for the first script. */
@@ -84,9 +84,7 @@ export class ScriptEngine {
       },
       isDue,
       pause: () => Promise.resolve(),
-      grown: (bytes) => {
-        this.#allocatedBytes += bytes
-      },
+      grown: () => {},
       log: (level, message) => options.log(level, message, this.#user),
     }
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
@@ -105,12 +103,14 @@ export class ScriptEngine {
   /** Returns the error reply for a script that cannot be compiled, else `null`. */
   check(script: Script, user: string): string | null {
     this.#startedMs = this.#options.clock.now()
+    let instance: LuaInstance | undefined
     try {
-      const instance = this.#take(user)
+      instance = this.#take(user)
       const message = instance.compile(script, this.#host)
       this.#keep(instance)
       return message === null ? null : notCompiled(message)
     } catch (error) {
+      this.#drop(instance)
       return whyEnded(error, script)
     }
   }
@@ -129,13 +129,15 @@ export class ScriptEngine {
     const isFirst = time.startedMs === null
     time.startedMs ??= this.#options.clock.now()
     this.#startedMs = time.startedMs
+    let instance: LuaInstance | undefined
     try {
       if (!isFirst) this.#host.isDue()
-      const instance = this.#take(input.user)
+      instance = this.#take(input.user)
       const reply = refusal(instance.compile(input.script, this.#host)) ?? instance.run(input, this.#host)
       this.#keep(instance)
       return reply
     } catch (error) {
+      this.#drop(instance)
       return errorReply(whyEnded(error, input.script))
     }
   }
@@ -184,18 +186,19 @@ export class ScriptEngine {
         const before = sharedBytes
         sharedBytes = Math.max(0, grownBytes - (client.ownBytes?.() ?? 0))
         this.#sharedBytes += sharedBytes - before
-        this.#allocatedBytes += bytes
         if (sharedBytes > before && this.#sharedBytes > this.#maxBytes) throw new ScriptStopped(NO_SHARED_MEMORY)
       },
       log: (level, message) => this.#options.log(level, message, input.user),
     }
+    let instance: LuaInstance | undefined
     try {
       run.resume()
-      const instance = this.#take(input.user)
+      instance = this.#take(input.user)
       const reply = refusal(instance.compile(input.script, host)) ?? (await instance.start(input, host))
       this.#keep(instance)
       return reply
     } catch (error) {
+      this.#drop(instance)
       return errorReply(whyEnded(error, input.script))
     } finally {
       run.end()
@@ -204,10 +207,6 @@ export class ScriptEngine {
   }
 
   #take(user: string): LuaInstance {
-    if (this.#allocatedBytes >= COLLECTED_BYTES) {
-      this.#allocatedBytes = 0
-      garbage.collect()
-    }
     const idle = this.#idle
     for (let i = idle.length - 1; i >= 0; i--) {
       const instance = idle[i] as LuaInstance
@@ -218,16 +217,29 @@ export class ScriptEngine {
       return instance
     }
     this.#module ??= new WebAssembly.Module(LUA_WASM)
-    const instance = new LuaInstance(this.#module, user, this.#version, this.newSeed(), this.#maxBytes)
-    this.#allocatedBytes += instance.memoryBytes
-    return instance
+    return new LuaInstance(this.#module, user, this.#version, this.newSeed(), this.#maxBytes)
   }
 
   #keep(instance: LuaInstance): void {
-    if (instance.memoryBytes > MAX_IDLE_INSTANCE_BYTES) return
+    if (instance.memoryBytes > MAX_IDLE_INSTANCE_BYTES) {
+      this.#drop(instance)
+      return
+    }
     this.#idle.push(instance)
     this.#idleBytes += instance.memoryBytes
-    while (this.#idleBytes > MAX_IDLE_BYTES) this.#idleBytes -= (this.#idle.shift() as LuaInstance).memoryBytes
+    while (this.#idleBytes > MAX_IDLE_BYTES) {
+      const oldest = this.#idle.shift() as LuaInstance
+      this.#idleBytes -= oldest.memoryBytes
+      this.#drop(oldest)
+    }
+  }
+
+  #drop(instance: LuaInstance | undefined): void {
+    this.#droppedBytes += instance?.memoryBytes ?? 0
+    if (this.#droppedBytes < COLLECTED_BYTES) return
+    this.#droppedBytes = 0
+    // The running code still refers to the instance.
+    garbage.releaseLater(() => garbage.collect())
   }
 }
 

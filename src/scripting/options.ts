@@ -36,6 +36,6 @@ export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
 export const MAX_IDLE_BYTES = 32 * 1024 * 1024
 /**
  * Only a collection of the whole heap frees an instance, and V8 hardly counts its memory. So the
- * next script starts one after instances have got this much. Lower: more pauses.
+ * engine starts one after it has dropped instances of this size together. Lower: more pauses.
  */
 export const COLLECTED_BYTES = 32 * 1024 * 1024
