@@ -44,7 +44,7 @@ export class Call {
   /** The cluster time at the primary, in ms since 1970. */
   nowMs = 0
   /** The returned strings. See `strings.ts`. */
-  readonly results: ByteWriter = new ByteWriter()
+  readonly results: ByteWriter = ByteWriter.scratch()
   /** The returned number: for example, of added items. */
   count = 0
   /** Whether the collection has changed. */
@@ -58,7 +58,7 @@ export class Call {
   /** Whether a reply of this size has room. */
   mayReturn: (bytes: number) => boolean = () => true
   /** For new items. */
-  readonly item: ByteWriter = new ByteWriter()
+  readonly item: ByteWriter = ByteWriter.scratch()
 
   /** Returns a string. */
   add(bytes: Buffer, start: number, end: number): void {

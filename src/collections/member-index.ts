@@ -27,7 +27,7 @@ interface SortedSet {
 }
 
 const abbreviation = Buffer.alloc(KEY_BYTES)
-const item = new ByteWriter()
+const item = ByteWriter.scratch()
 
 /** The result is valid until the next call. */
 function abbreviate(member: Buffer, start: number, end: number): Buffer {

@@ -30,7 +30,7 @@ interface Memory extends Leaves {
 
 /** For `#splitByHash`. */
 const hashes: number[] = []
-const movedItems = new ByteWriter()
+const movedItems = ByteWriter.scratch()
 
 export class Sequence {
   readonly #collection: Memory

@@ -9,8 +9,8 @@ import { garbage } from './garbage.ts'
 
 /** Smaller buffers are not reused. */
 export const MIN_POOLED_BYTES = 32 * 1024
-/** Memory that unused buffers may keep. */
-const MAX_IDLE_BYTES = 16 * 1024 * 1024
+/** Memory that unused buffers may keep. A larger buffer is freed when it is released. */
+export const MAX_IDLE_BYTES = 16 * 1024 * 1024
 /** There are 2^3 sizes between two powers of two, so a buffer wastes at most an eighth. */
 const SIZE_BITS = 3
 
@@ -32,7 +32,11 @@ export class BufferPool {
 
   /** Returns a buffer from `take` to the pool. Nothing may use it or a view of it afterwards. */
   release(buffer: Buffer): void {
-    if (buffer.length < MIN_POOLED_BYTES || buffer.length > MAX_IDLE_BYTES) return
+    if (buffer.length < MIN_POOLED_BYTES) return
+    if (buffer.length > MAX_IDLE_BYTES) {
+      garbage.discard(buffer.buffer)
+      return
+    }
     this.#idle.push(buffer)
     this.#idleBytes += buffer.length
     while (this.#idleBytes > MAX_IDLE_BYTES) garbage.discard(this.#remove(0).buffer)

@@ -6,7 +6,8 @@
  * `ByteWriter` doubles its buffer when necessary, and should be reused with `reset` or `recycle`.
  */
 import { isUtf8 } from 'node:buffer'
-import { buffers } from './buffer-pool.ts'
+import { buffers, MAX_IDLE_BYTES } from './buffer-pool.ts'
+import { garbage } from './garbage.ts'
 
 export type Bytes = Uint8Array
 
@@ -76,13 +77,26 @@ export function textAt(buffer: Buffer, start: number, length: number): string {
 const INITIAL_CAPACITY = 1024
 /** A writer borrows larger buffers from the buffer pool. */
 const MAX_OWN_CAPACITY = 512 * 1024
+/** A scratch writer keeps a buffer up to this size. Lower: it has to grow again more often. */
+const MAX_SCRATCH_CAPACITY = 2 * 1024 * 1024
 
 export class ByteWriter {
   #buffer: Buffer
   #length = 0
+  #isScratch = false
 
   constructor(capacity: number = INITIAL_CAPACITY) {
     this.#buffer = allocate(Math.max(capacity, 16))
+  }
+
+  /**
+   * Returns a writer that all requests share. Its content is valid only until the running code has
+   * returned. It then gives up a large buffer, so that one large request takes no memory for good.
+   */
+  static scratch(): ByteWriter {
+    const writer = new ByteWriter()
+    writer.#isScratch = true
+    return writer
   }
 
   get length(): number {
@@ -223,10 +237,18 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return
     let capacity = this.#buffer.length * 2
     while (capacity < needed) capacity *= 2
+    // Unwritten pages take no memory, but an outgrown buffer does. So leave out the last step.
+    if (this.#isScratch && capacity > MAX_IDLE_BYTES) capacity = Math.max(capacity, 4 * MAX_IDLE_BYTES)
     const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)
     if (this.#buffer.length > MAX_OWN_CAPACITY) buffers.release(this.#buffer)
     this.#buffer = grown
+    if (this.#isScratch && capacity > MAX_SCRATCH_CAPACITY) this.#recycleLater()
+  }
+
+  /** A method of its own, because a closure in `#reserve` would cost every call an allocation. */
+  #recycleLater(): void {
+    garbage.releaseLater(() => this.recycle())
   }
 }
 

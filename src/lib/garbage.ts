@@ -27,6 +27,11 @@ const YOUNG_BYTES = 4 * 1024 * 1024
 const OLD_BYTES = 8 * 1024 * 1024
 /** A large heap takes longer to collect, so survivors may reach this share of it. */
 const OLD_SHARE = 1 / 4
+/**
+ * After this much growth at once, the whole heap is collected without waiting for survivors. A very
+ * large message is copied again right away, and the copies of the previous one must be gone by then.
+ */
+const BURST_BYTES = 32 * 1024 * 1024
 
 /**
  * For `Buffer.poolSize`: the blocks from which Node cuts small buffers. A block of its default
@@ -39,8 +44,8 @@ export interface Heap {
   /** `bufferBytes` is the memory outside the heap, including garbage. */
   measure(): { readonly heapBytes: number; readonly bufferBytes: number }
   collect(type: 'minor' | 'major'): void
-  /** Frees the memory after the running code has returned. Its views are empty from then on. */
-  free(buffer: ArrayBuffer): void
+  /** Calls `task` after the running code has returned, before any other event. */
+  defer(task: () => void): void
 }
 
 /** The buffers that are freed after the running code. */
@@ -54,7 +59,7 @@ export function processHeap(storeBytes: () => number): Heap {
       return { heapBytes: used_heap_size, bufferBytes: external_memory - storeBytes() }
     },
     collect: (type) => globalThis.gc?.({ type }),
-    free: (buffer) => process.nextTick(detach, buffer),
+    defer: (task) => process.nextTick(task),
   }
 }
 
@@ -95,7 +100,12 @@ export class GarbageLimit {
   discard(buffer: ArrayBufferLike): void {
     if (this.#heap === null) return
     discarded.add(buffer)
-    this.#heap.free(buffer as ArrayBuffer)
+    this.#heap.defer(() => detach(buffer as ArrayBuffer))
+  }
+
+  /** Calls `release`, which gives up some memory, after the running code has returned. */
+  releaseLater(release: () => void): void {
+    this.#heap?.defer(release)
   }
 
   /** Takes back a `discard` of the running code, because the buffer has a new user. */
@@ -107,8 +117,10 @@ export class GarbageLimit {
     const { heapBytes, bufferBytes } = heap.measure()
     this.#youngBaseBytes = Math.min(this.#youngBaseBytes, bufferBytes)
     this.#oldBaseBytes = Math.min(this.#oldBaseBytes, bufferBytes)
-    if (bufferBytes - this.#youngBaseBytes < YOUNG_BYTES) return
-    const isMajor = this.#youngBaseBytes - this.#oldBaseBytes >= Math.max(OLD_BYTES, heapBytes * OLD_SHARE)
+    const grownBytes = bufferBytes - this.#youngBaseBytes
+    if (grownBytes < YOUNG_BYTES) return
+    const survivedBytes = this.#youngBaseBytes - this.#oldBaseBytes
+    const isMajor = grownBytes >= BURST_BYTES || survivedBytes >= Math.max(OLD_BYTES, heapBytes * OLD_SHARE)
     heap.collect(isMajor ? 'major' : 'minor')
     this.#youngBaseBytes = bufferBytes
     if (isMajor) this.#oldBaseBytes = bufferBytes

@@ -1,8 +1,9 @@
 /** The garbage limit starts a collection when buffers have grown, and the cheap kind first. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ByteWriter } from '../../src/lib/bytes.ts'
 import { GarbageLimit, type Heap, processHeap } from '../../src/lib/garbage.ts'
-import { areFreed } from '../support/freed-buffers.ts'
+import { areFreed, freeDiscardedBuffers } from '../support/freed-buffers.ts'
 
 const test = suite('garbage limit')
 
@@ -31,7 +32,7 @@ class FakeHeap implements Heap {
     if (type === 'major') this.oldBytes = 0
   }
 
-  free(): void {}
+  defer(): void {}
 
   /** Reports 1000 messages of 1 MiB, each of which leaves this garbage. */
   run(youngBytes: number, oldBytes: number): this {
@@ -81,6 +82,15 @@ test('a discarded buffer is freed after the running code, unless Node shares it'
   for (const { buffer } of [own, own, shared]) limit.discard(buffer)
   assert.is(own.length, MIB)
   assert.equal(await areFreed([own, shared]), [true, false])
+})
+
+test('a scratch writer gives up a large buffer after the running code, and another writer keeps it', async () => {
+  freeDiscardedBuffers()
+  const writers = [ByteWriter.scratch(), new ByteWriter()]
+  const views = writers.map((writer) => writer.raw(Buffer.alloc(20 * MIB)).view())
+  assert.is(views[0]?.length, 20 * MIB)
+  assert.equal(await areFreed(views), [true, false])
+  assert.is(writers[0]?.u8(7).view()[0], 7)
 })
 
 test.run()

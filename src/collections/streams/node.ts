@@ -28,9 +28,9 @@ const LAST_NUMERAL = 0x39
 const MAX_NUMBER_LENGTH = 32
 
 const strings = new StringReader()
-const names = new ByteWriter()
-const words = new ByteWriter()
-const decoded = new ByteWriter()
+const names = ByteWriter.scratch()
+const words = ByteWriter.scratch()
+const decoded = ByteWriter.scratch()
 
 /** About the size of an entry on its own. `fields` has names and values as strings. */
 export function plainBytesOf(fields: Buffer): number {

@@ -28,8 +28,8 @@ export const LOWEST_ID: Buffer = Buffer.alloc(STREAM_ID_BYTES)
 
 const HEAD_KEY = Buffer.of(Section.Head)
 const nodeKey = Buffer.alloc(1 + STREAM_ID_BYTES, Section.Node)
-const value = new ByteWriter()
-const item = new ByteWriter()
+const value = ByteWriter.scratch()
+const item = ByteWriter.scratch()
 
 export class Stream {
   /** At the present entry. */

@@ -26,10 +26,8 @@ const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_,
 const BLOCK_BYTES = 16 * 1024
 const BLOCK_WORDS = new Int32Array(BLOCK_BYTES / 4)
 const BLOCK = Buffer.from(BLOCK_WORDS.buffer)
-/** A larger buffer is not kept between two values. */
-const MAX_KEPT_BYTES = 4 * 1024 * 1024
 
-let reused = new ByteWriter()
+const reused = ByteWriter.scratch()
 
 /** Returns the value of an entry as JSON. The bytes are valid until the next call. */
 export function valueAsJson(entry: Entry): Buffer {
@@ -37,7 +35,6 @@ export function valueAsJson(entry: Entry): Buffer {
   const out = reused
   out.reset()
   appendStringValue(out, entry)
-  if (out.capacity > MAX_KEPT_BYTES) reused = new ByteWriter()
   return out.view()
 }
 
