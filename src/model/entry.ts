@@ -4,6 +4,7 @@
  * is reused, so that requests allocate none.
  */
 import { copyBytes } from '../lib/bytes.ts'
+import { garbage } from '../lib/garbage.ts'
 import { Item } from './item.ts'
 import type { EventBits } from './key-event.ts'
 
@@ -28,6 +29,7 @@ export class Entry extends Item {
 
   /** An independent copy that owns its bytes, optionally without the value and its tags. */
   copy(withValue: boolean = true): Entry {
+    if (withValue) garbage.report(this.bytes)
     const copy = this.#describe(new Entry()).setKey(Buffer.from(this.keyBytes()))
     return withValue ? copy.setValue(Buffer.from(this.valueBytes())).copyTags(this) : copy
   }

@@ -282,8 +282,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     socket.write(isCopied ? Buffer.from(bytes) : bytes)
     if (socket.writableLength === 0) return true
     this.#context.clock.soon(() => this.#settle())
-    socket.write(NO_BYTES, (error) => {
-      if (!error && !socket.destroyed) release?.()
+    socket.write(NO_BYTES, () => {
+      release?.()
       this.#proceed()
     })
     return isCopied

@@ -443,9 +443,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   #writeLarge(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    // The callback never runs within `write`.
-    socket.write(buffer.subarray(0, end), (error) => {
-      if (!isFree && !error && !socket.destroyed) buffers.release(buffer)
+    // The callback never runs within `write`. The socket has finished with the buffer by then, also
+    // after an error.
+    socket.write(buffer.subarray(0, end), () => {
+      if (!isFree) buffers.release(buffer)
     })
     const isFree = socket.writableLength === 0
     return isFree

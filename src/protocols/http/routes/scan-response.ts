@@ -135,7 +135,7 @@ export class ScanResponse {
       return
     }
     this.#stream.write(this.#out.view(), next)
-    this.#out.reset()
+    this.#out.recycle()
   }
 
   #fail(error: CacheError): void {
@@ -154,5 +154,6 @@ export class ScanResponse {
     if (this.#over) return
     this.#over = true
     this.#scan.close()
+    this.#out.recycle()
   }
 }

@@ -11,7 +11,7 @@ export class BufferedReply implements ReplySink {
   readonly errors: ErrorCounter | null
   readonly #slabBytes: number
   #reply: ReplyWriter | null = null
-  readonly #chunks: Buffer[] = []
+  readonly #chunks: { readonly buffer: Buffer; readonly end: number }[] = []
   #bytes = 0
 
   constructor(errors: ErrorCounter | null = null, slabBytes: number = SLAB_BYTES) {
@@ -36,13 +36,13 @@ export class BufferedReply implements ReplySink {
 
   take(buffer: Buffer, end: number): boolean {
     this.#bytes += end
-    this.#chunks.push(buffer.subarray(0, end))
+    this.#chunks.push({ buffer, end })
     return false
   }
 
   /** Moves the reply to `target`. */
   moveTo(target: ReplyWriter): void {
-    for (const chunk of this.#chunks) target.raw(chunk)
+    for (const { buffer, end } of this.#chunks) target.adopt(buffer, end)
     this.#chunks.length = 0
     this.#bytes = 0
     this.reply.moveTo(target)

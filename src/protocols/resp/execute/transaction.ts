@@ -17,7 +17,9 @@ import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../..
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
+import { garbage } from '../../../lib/garbage.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
+import type { Entry } from '../../../model/entry.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { isSharded, slotOf } from '../../../model/slot.ts'
 import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
@@ -348,6 +350,8 @@ export class TransactionRun {
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
         action.writeReply(this.#reply, outcome, member.args, action.needsTime === true ? this.#cache.nowMs : 0)
+        // The outcome is a copy, and may hold a whole collection.
+        if (outcomeBytes(outcome) > SMALL_RESULT_BYTES) garbage.discard((outcome.entry as Entry).value.buffer)
       }
     }
   }

@@ -50,6 +50,8 @@ const UNDERSCORE = 0x5f
 const COPY_BYTES = 32
 /** Room for a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
+/** No writer has a larger buffer of its own, so a larger one is from the buffer pool. */
+const MAX_COPIED_BYTES = 64 * 1024
 const MAX_ERROR_BYTES = 4096
 
 export class ReplyWriter {
@@ -235,6 +237,19 @@ export class ReplyWriter {
   raw(bytes: Buffer, start: number = 0, end: number = bytes.length): void {
     this.#reserve(end - start)
     this.#copy(bytes, start, end)
+  }
+
+  /**
+   * Same as `raw` for `buffer[0, end)`, which another writer has left to its sink. A large buffer
+   * goes on to the sink of this writer without a copy, so the caller must not use it afterwards.
+   */
+  adopt(buffer: Buffer, end: number): void {
+    if (end <= MAX_COPIED_BYTES) {
+      this.raw(buffer, 0, end)
+      return
+    }
+    this.flush()
+    if (this.#sink.take(buffer, end)) buffers.release(buffer)
   }
 
   /** Writes one reply that is already encoded, and counts it if it is an error. */
