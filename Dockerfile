@@ -21,7 +21,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2
 ENV NODE_ENV=production \
     NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1" \
     LD_PRELOAD=libjemalloc.so.2 \
-    MALLOC_CONF=narenas:1,dirty_decay_ms:1000,background_thread:true \
+    MALLOC_CONF=narenas:1,dirty_decay_ms:100,background_thread:true \
     JACKDAW_HOST="*" \
     JACKDAW_PROTECTED_MODE=off \
     JACKDAW_DATA_DIR=/data

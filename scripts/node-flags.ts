@@ -32,9 +32,10 @@ export const NODE_FLAGS: readonly string[] = [
 /**
  * Variables for the allocator, which `Dockerfile` repeats. That of glibc keeps most freed memory,
  * so the peaks of connections, buffers and scripts add up, and released segments of the store stay
- * resident. jemalloc (Debian: `libjemalloc2`) gives pages back that were unused for a second.
+ * resident. jemalloc (Debian: `libjemalloc2`) gives pages back that were unused for 100 ms. With
+ * a second, large buffers that were freed still took over 100 MiB under hostile clients.
  */
 export const MALLOC_VARIABLES: readonly string[] = [
   'LD_PRELOAD=libjemalloc.so.2',
-  'MALLOC_CONF=narenas:1,dirty_decay_ms:1000,background_thread:true',
+  'MALLOC_CONF=narenas:1,dirty_decay_ms:100,background_thread:true',
 ]
