@@ -29,7 +29,7 @@ const OLD_BYTES = 8 * 1024 * 1024
 const OLD_SHARE = 1 / 4
 /**
  * After this much growth at once, the whole heap is collected without waiting for survivors. A very
- * large message is copied again right away, and the copies of the previous one must be gone by then.
+ * large message is copied again right away, and the copies of the previous one must be gone first.
  */
 const BURST_BYTES = 32 * 1024 * 1024
 
