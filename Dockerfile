@@ -1,6 +1,7 @@
 # The bundled server and command line on the slim Node image, without node_modules or root.
 # Build: docker build -t jackdaw:dev .
-FROM node:26-trixie-slim AS build
+# The version of Node is that of package.json, because the server uses internal interfaces of Node.
+FROM node:26.10.0-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json tsconfig.json ./
 # No install scripts, because the package `node` would download another copy of Node.
@@ -10,7 +11,7 @@ COPY proto proto
 COPY src src
 RUN node scripts/bundle.ts
 
-FROM node:26-trixie-slim
+FROM node:26.10.0-trixie-slim
 LABEL org.opencontainers.image.title="Jackdaw" \
       org.opencontainers.image.description="A Kubernetes-native replicated in-memory cache: every pod answers every key" \
       org.opencontainers.image.licenses="MIT"

@@ -1,4 +1,4 @@
-/** All ways to start a server use the same Node.js flags. */
+/** All ways to start a server use the same Node.js, with the same flags. */
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,6 +18,12 @@ test('npm start and the image use the flags of node-flags.ts', () => {
     assert.ok(scripts['start']?.split(' ').includes(flag), `npm start has no ${flag}`)
     assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
+})
+
+test('every stage of the image has the version of Node.js that the tests run on', () => {
+  const { devDependencies } = JSON.parse(read('package.json')) as { devDependencies: Record<string, string> }
+  const images = [...read('Dockerfile').matchAll(/^FROM (\S+)/gm)].map(([, image]) => image)
+  assert.equal([...new Set(images)], [`node:${devDependencies['node']}-trixie-slim`])
 })
 
 test('the image sets the variables for the allocator', () => {
