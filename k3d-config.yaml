@@ -5,8 +5,8 @@ apiVersion: k3d.io/v1alpha5
 kind: Simple
 metadata:
   name: jackdaw
-# Kubernetes 1.36 with Traefik 3.7, independent of the installed version of k3d.
-image: rancher/k3s:v1.36.4-k3s1
+# The Kubernetes tests run on 1.34. Later versions do not start on machines with cgroups of version 1.
+image: rancher/k3s:v1.34.12-k3s1
 servers: 1
 agents: 2
 ports:
@@ -16,4 +16,5 @@ ports:
 options:
   k3d:
     wait: true
-    timeout: 120s
+    # Includes the download of k3s.
+    timeout: 600s
