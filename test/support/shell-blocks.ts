@@ -8,10 +8,23 @@ const EXPECT = `expect() { [ "$1" = "$2" ] || { echo "the output is $1, not $2" 
 
 /** `page` is a path from the root of the repository. */
 export function shellBlocks(page: string, place: Place): string[] {
-  const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8')
-  return [...text.matchAll(/^```sh\n(.*?)^```$/gms)]
-    .map(([, block = '']) => block)
-    .filter((block) => placeOf(block) === place)
+  return blocksOf(read(page)).filter((block) => placeOf(block) === place)
+}
+
+/** The blocks between a heading and the next one. Throws if there are none. */
+export function sectionBlocks(page: string, heading: string): string[] {
+  const section = read(page)
+    .split(/^##+ /m)
+    .find((text) => text.startsWith(`${heading}\n`))
+  const blocks = blocksOf(section ?? '')
+  if (blocks.length === 0) throw new Error(`${page} has no commands under "${heading}"`)
+  return blocks
+}
+
+/** Throws unless `output` has a report of fortio with only successful responses. */
+export function requireFortioSuccess(output: string): void {
+  const codes = output.match(/^Code .*/gm)?.join('; ') ?? 'no responses'
+  if (!/^Code 200 : \d+ \(100\.0 %\)$/.test(codes)) throw new Error(`fortio reports ${codes}`)
 }
 
 /**
@@ -20,6 +33,14 @@ export function shellBlocks(page: string, place: Place): string[] {
  */
 export function checkedScript(block: string): string {
   return `set -e\n${EXPECT}\n${block.replace(/^(\S.*?) +# (.*)$/gm, `expect "$$($1)" '$2'`)}`
+}
+
+function read(page: string): string {
+  return readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8')
+}
+
+function blocksOf(text: string): string[] {
+  return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block = '']) => block)
 }
 
 function placeOf(block: string): Place {

@@ -3,7 +3,7 @@
  * the name of the image differ. The README installs an Ingress without a host, so this scenario
  * runs before the installation of the others.
  */
-import { checkedScript, shellBlocks } from '../../support/shell-blocks.ts'
+import { checkedScript, requireFortioSuccess, shellBlocks } from '../../support/shell-blocks.ts'
 import { run } from '../command.ts'
 import type { Context, Scenario } from '../scenario.ts'
 
@@ -20,8 +20,7 @@ export const documentedCommands: Scenario = {
     try {
       let said = ''
       for (const block of shellBlocks('README.md', 'kubernetes')) said += await runBlock(context, block)
-      const codes = said.match(/^Code .*/gm)?.join('; ') ?? 'no responses'
-      if (!/^Code 200 : \d+ \(100\.0 %\)$/.test(codes)) throw new Error(`fortio reports ${codes}`)
+      requireFortioSuccess(said)
     } finally {
       await runBlock(context, 'helm uninstall jackdaw --wait --ignore-not-found')
       await runBlock(context, 'kubectl delete -f deploy.yaml --ignore-not-found')
