@@ -302,7 +302,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'seeds', max: 256 },
     fallback: [],
     fallbackText: 'none',
-    doc: 'Members to contact first, as `name=host:gossipPort,...`. The list may contain this member.',
+    doc: 'Members to contact first, as `name=host:gossipPort,...`. A seed admits only the member with its name. The list may contain this member.',
   },
   discovery: {
     type: { kind: 'choice', values: ['none', 'static', 'dns', 'kubernetes'] },

@@ -2,6 +2,7 @@
 
 export type { Member, MemberMeta, MembershipEvents } from './membership.ts'
 export type { OwnIdentity } from './own-record.ts'
+export type { Destination } from './record.ts'
 export { KeyRing } from './signing/key-ring.ts'
 export { SignedExchanges } from './signing/signed-exchanges.ts'
 export { SignedPackets } from './signing/signed-packets.ts'

@@ -7,12 +7,19 @@
  * records in the same way, so updates may arrive late, twice or in any order.
  */
 import type { MemberState } from '../model/member-state.ts'
+import type { Address } from '../transport/transport.ts'
 import type { Member } from './membership.ts'
 
 /** The receiver or sender of a message. */
 export interface MemberIdentity {
   readonly name: string
   readonly generation: number
+}
+
+/** Where to send a message. With a name, another member at this address ignores it. */
+export interface Destination {
+  readonly address: Address
+  readonly name?: string | undefined
 }
 
 export interface MemberRecord extends Member {

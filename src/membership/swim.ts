@@ -13,7 +13,8 @@
  * Pings and acks name the process. A newer process ends the earlier one without any detection.
  * Kubernetes can confirm that a pod is gone, and a closed port that a process has ended. A process
  * that finds a newer one of its own name takes a higher generation while it has not joined, and
- * exits afterwards.
+ * exits afterwards. Messages name their receiver, so only a seed can bring in a member of another
+ * name: a stranger at the address of a dead member stays apart.
  *
  * Everything runs in a turn of a timer, a packet or an exchange. Each turn first checks whether the
  * process was paused.
@@ -34,7 +35,7 @@ import { Refutation } from './detection/refutation.ts'
 import { Exchanger } from './gossip/exchanger.ts'
 import { Gossiper } from './gossip/gossiper.ts'
 import { MemberList } from './gossip/member-list.ts'
-import { Seeds } from './gossip/seeds.ts'
+import { type Seed, Seeds } from './gossip/seeds.ts'
 import type { Member, MemberMeta, MembershipEvents } from './membership.ts'
 import {
   ANNOUNCE_INTERVAL_MS,
@@ -52,7 +53,7 @@ import {
 } from './options.ts'
 import { type OwnIdentity, OwnRecord } from './own-record.ts'
 import { PeerClocks } from './peer-clocks.ts'
-import { isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
+import { type Destination, isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
 import { Codec, type GossipMessage, type Ping, type PushPull } from './wire/codec.ts'
 import { MAX_NAME_BYTES } from './wire/record-codec.ts'
 
@@ -209,8 +210,8 @@ export class Swim {
    * Replaces the list of addresses to contact until their members are known. It does not remove any
    * member. At most 256 are kept.
    */
-  setSeeds(addresses: readonly Address[]): void {
-    this.#seeds.replace(addresses, this.#context.clock.now())
+  setSeeds(seeds: readonly Destination[]): void {
+    this.#seeds.replace(seeds, this.#context.clock.now())
   }
 
   /**
@@ -311,7 +312,7 @@ export class Swim {
       for (const done of this.#left) done()
       return
     }
-    for (const { address } of list.sampleLive(LEAVE_FANOUT)) this.#sendRecord(address, own.record)
+    for (const member of list.sampleLive(LEAVE_FANOUT)) this.#sendRecord(member, own.record)
     this.#later(intervalMs, () => this.#announceLeave(rounds - 1, intervalMs))
   }
 
@@ -359,7 +360,7 @@ export class Swim {
 
   #gossipTurn(): void {
     // Sent once and directly, so that a live member can refute it.
-    for (const dead of this.#states.declareDead()) this.#sendRecord(dead.address, dead)
+    for (const dead of this.#states.declareDead()) this.#sendRecord(dead, dead)
     this.#gossiper.round()
     this.#announceToSeeds()
   }
@@ -385,7 +386,7 @@ export class Swim {
 
   #receivePacket(packet: Buffer, from: Address): void {
     this.#packetsReceivedTotal++
-    const decoded = this.#context.codec.decodePacket(packet)
+    const decoded = this.#context.codec.decodePacket(packet, this.self().name)
     if (!decoded.ok) {
       this.#refuse(decoded.reason, from)
       return
@@ -414,7 +415,7 @@ export class Swim {
     }
   }
 
-  #sendRecord(to: Address, record: MemberRecord): void {
+  #sendRecord(to: Destination, record: MemberRecord): void {
     this.#gossiper.send(to, { type: 'member', record })
   }
 
@@ -441,9 +442,10 @@ export class Swim {
 
   #respondToPing({ sequence, target, source }: Ping, from: Address): void {
     const { list, own } = this.#context
+    const to = { address: from, name: source.name }
     if (!isSameMember(target, own.record)) {
-      // The ping was meant for an earlier process, or for another member with this address.
-      this.#sendRecord(from, own.record)
+      // The ping was meant for an earlier process.
+      if (target.name === own.record.name) this.#sendRecord(to, own.record)
       return
     }
     const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
@@ -451,8 +453,8 @@ export class Swim {
     // exit.
     const known = list.get(source.name)
     const tells = known !== undefined && (known.state !== 'alive' || known.generation > source.generation)
-    if (tells) this.#gossiper.send(from, { type: 'member', record: known }, ack)
-    else this.#gossiper.send(from, ack)
+    if (tells) this.#gossiper.send(to, { type: 'member', record: known }, ack)
+    else this.#gossiper.send(to, ack)
   }
 
   // Push/pull.
@@ -478,24 +480,22 @@ export class Swim {
 
   #announceToSeeds(): void {
     const { clock, list } = this.#context
-    const isMet = (address: Address, name: string | undefined): boolean => this.#isMet(address, name)
-    for (const seed of this.#seeds.takeDue(clock.now(), MAX_ANNOUNCEMENTS - this.#announcements, isMet)) {
+    const liveAt = (seed: Seed): string | undefined => this.#liveAt(seed)
+    for (const seed of this.#seeds.takeDue(clock.now(), MAX_ANNOUNCEMENTS - this.#announcements, liveAt)) {
       this.#announcements++
       this.#exchanger.pushPull(seed, (name, isPortClosed) => {
-        const isKnown = list.all().some(({ address }) => address === seed)
-        if (name === undefined && !isPortClosed && !isKnown) this.#exchanger.checkVersion(seed)
+        const isKnown = list.all().some(({ address }) => address === seed.address)
+        if (name === undefined && !isPortClosed && !isKnown) this.#exchanger.checkVersion(seed.address)
         this.#announcements--
         this.#seeds.tried(seed, name, this.joined, clock.now())
       })
     }
   }
 
-  #isMet(address: Address, name: string | undefined): boolean {
-    const { list } = this.#context
-    const self = this.self()
-    if (address === self.address || name === self.name) return true
-    const responder = name === undefined ? undefined : list.get(name)
-    return (responder !== undefined && isLive(responder)) || list.live().some((member) => member.address === address)
+  /** The name of this member or a live one that has the address of a seed, or has responded there. */
+  #liveAt({ address, responder }: Seed): string | undefined {
+    const members = [this.self(), ...this.#context.list.live()]
+    return members.find((member) => member.address === address || member.name === responder)?.name
   }
 
   /**
@@ -508,6 +508,6 @@ export class Swim {
   }
 
   #pushPullWith(peer: MemberRecord | undefined): void {
-    if (peer !== undefined && this.#phase === 'running') this.#exchanger.pushPull(peer.address, () => {})
+    if (peer !== undefined && this.#phase === 'running') this.#exchanger.pushPull(peer, () => {})
   }
 }

@@ -7,7 +7,7 @@
 
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'
-import type { Member, Swim } from '../membership/index.ts'
+import type { Destination, Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
 import { ClusterView, type Presence, RingMembers } from '../placement/index.ts'
 import type { ListedVoters, Members } from '../replication/index.ts'
@@ -90,9 +90,9 @@ export class ClusterMembers implements Members {
   }
 
   /** The gossip addresses that discovery has for the other members. */
-  seeds(): string[] {
+  seeds(): Destination[] {
     const others = this.#snapshot.candidates.filter(({ name }) => name !== this.#options.name)
-    return others.map(({ address }) => address).filter((address) => address !== null)
+    return others.flatMap(({ name, address }) => (address === null ? [] : { address, name: name ?? undefined }))
   }
 
   /** Whether an absent member has left the ring since the last view. There is no event for that. */

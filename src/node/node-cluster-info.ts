@@ -112,7 +112,8 @@ export class NodeClusterInfo implements ClusterInfo {
     )
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
-    this.#registered.delete(address)
+    // The seed begins anew, so that it admits the member that has the address now.
+    this.removeSeed(address)
     for (const oldest of this.#registered)
       if (this.#registered.size >= MAX_REGISTERED_SEEDS) this.#registered.delete(oldest)
     this.#registered.add(address)

@@ -617,7 +617,8 @@ export class Node {
 
   /** Passes the addresses of expected and registered members to membership. */
   #seed(): void {
-    this.#membership.setSeeds([...this.#members.seeds(), ...this.#clusterInfo.manualSeeds])
+    const registered = this.#clusterInfo.manualSeeds.map((address) => ({ address }))
+    this.#membership.setSeeds([...this.#members.seeds(), ...registered])
   }
 
   #podDeleted(name: string, uid: string): void {

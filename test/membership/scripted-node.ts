@@ -29,7 +29,7 @@ export class ScriptedNode {
     this.record = record({ name, generation: 500, incarnation: 1, address: `${name}:${PORT}`, meta: meta(uid) })
     this.#transports = { packets: host.packets(PORT), exchanges: host.exchanges(PORT) }
     this.#transports.packets.onPacket((packet) => {
-      const decoded = this.#codec.decodePacket(packet)
+      const decoded = this.#codec.decodePacket(packet, name)
       if (!decoded.ok) throw new Error(decoded.reason)
       this.packets.push(decoded.value)
       this.onMessages(decoded.value)
@@ -52,7 +52,7 @@ export class ScriptedNode {
 
   /** Starts a push/pull with the given records, and returns the response. */
   pushPull(to: SwimNode, records: readonly MemberRecord[]): ExchangeMessage | null {
-    return this.exchange(to, { type: 'push-pull', source: this.record, records })
+    return this.exchange(to, { type: 'push-pull', source: this.record, receiver: to.name, records })
   }
 
   exchange(to: SwimNode, message: ExchangeMessage): ExchangeMessage | null {

@@ -81,7 +81,7 @@ export class SwimCluster {
     })
     const node: SwimNode = { name, clock, host, swim, events }
     this.nodes.set(name, node)
-    swim.setSeeds((rest.seeds ?? [...this.nodes.keys()]).map((seed) => `${seed}:${PORT}`))
+    swim.setSeeds((rest.seeds ?? [...this.nodes.keys()]).map((seed) => ({ address: `${seed}:${PORT}` })))
     if (rest.started ?? true) swim.start()
     return node
   }

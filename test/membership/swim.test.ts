@@ -430,6 +430,33 @@ test('members of another cluster are rejected and counted', () => {
   assert.equal(a.swim.members(), [])
 })
 
+for (const afterMs of [0, 20_000]) {
+  test(`a member of another cluster that gets the address of a member ${afterMs} ms after its death stays apart`, () => {
+    const cluster = new SwimCluster(1)
+    const [dead, ...survivors] = cluster.startAll(3) as [SwimNode, ...SwimNode[]]
+    cluster.clock.advance(1_000)
+    const other = cluster.start('other', { seeds: [] })
+    cluster.kill(dead)
+    cluster.clock.advance(afterMs)
+    const stranger = cluster.start('stranger', { host: dead.name, seeds: ['other'] })
+    cluster.clock.advance(60_000)
+    const known = ({ swim }: SwimNode): string[] => swim.members().map(({ name }) => name)
+    assert.equal([known(stranger), known(other)], [['other'], ['stranger']])
+    for (const node of survivors) assert.ok(known(node).every((name) => name.startsWith('a-')))
+    assert.ok(cluster.allSee(survivors, dead.name, 'dead'))
+  })
+}
+
+test('a seed with a name admits only that member', () => {
+  const cluster = new SwimCluster(1)
+  const [one, other] = ['one', 'other'].map((name) => cluster.start(name, { seeds: [] })) as [SwimNode, SwimNode]
+  one.swim.setSeeds([{ address: `other:${PORT}`, name: 'third' }])
+  cluster.clock.advance(30_000)
+  assert.equal([one.swim.members(), other.swim.members()], [[], []])
+  one.swim.setSeeds([{ address: `other:${PORT}`, name: 'other' }])
+  cluster.clock.runUntilTrue(() => cluster.agree([one, other]), 1_000, 'the two to meet')
+})
+
 test('a new member learns which members are dead or have left, and does not revive them', () => {
   const cluster = new SwimCluster(21)
   const nodes = cluster.startAll(5)

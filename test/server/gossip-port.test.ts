@@ -59,7 +59,7 @@ async function observe(
       replaced: () => void told.push('superseded'),
     },
   )
-  membership.setSeeds(seeds)
+  membership.setSeeds(seeds.map((address) => ({ address })))
   membership.start()
   return { gossip, membership, address, told }
 }

@@ -80,7 +80,7 @@ export class MemberStates {
     logger.info({ member: known.name, generation: known.generation }, 'member declared dead: its port is closed')
     const dead: MemberRecord = { ...known, state: 'dead', suspectedBy: own.record.name }
     this.#adopt(dead, known)
-    this.#gossiper.send(dead.address, { type: 'member', record: dead })
+    this.#gossiper.send(dead, { type: 'member', record: dead })
     this.#gossiper.promptly()
   }
 

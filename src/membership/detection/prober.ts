@@ -122,7 +122,7 @@ export class Prober {
     const relayed = this.#relayed.get(sequence)
     if (relayed === undefined || !isSameMember(from, relayed.request.target)) return
     this.#endRelayed(sequence)
-    this.#parts.gossiper.send(relayed.requester, { type: 'ack', sequence: relayed.request.sequence, from })
+    this.#parts.gossiper.send({ address: relayed.requester }, { type: 'ack', sequence: relayed.request.sequence, from })
   }
 
   nacked({ sequence, isPortClosed }: Nack): void {
@@ -139,7 +139,7 @@ export class Prober {
     const relayed: Relayed = { requester, request, timers: [] }
     this.#relayed.set(sequence, relayed)
     const sendNack = (isPortClosed: boolean): void =>
-      this.#parts.gossiper.send(requester, { type: 'nack', sequence: request.sequence, isPortClosed })
+      this.#parts.gossiper.send({ address: requester }, { type: 'nack', sequence: request.sequence, isPortClosed })
     const nackTimer = later(request.nackAfterMs, () => sendNack(false))
     relayed.timers.push(nackTimer)
     relayed.timers.push(later(2 * PROBE_INTERVAL_MS, () => this.#endRelayed(sequence)))
@@ -160,8 +160,9 @@ export class Prober {
     for (const sequence of [...this.#relayed.keys()]) this.#endRelayed(sequence)
   }
 
-  #ping(to: Address, sequence: number, target: MemberIdentity): void {
+  #ping(address: Address, sequence: number, target: MemberIdentity): void {
     const { list, own } = this.#context
+    const to = { address, name: target.name }
     const ping: GossipMessage = { type: 'ping', sequence, target, source: own.record }
     const known = list.get(target.name)
     // The suspicion comes first, so that the ack can already refute it (buddy system of Lifeguard).
@@ -179,7 +180,7 @@ export class Prober {
     const nackAfterMs = Math.min(Math.floor(remainingMs * NACK_SHARE), MAX_NACK_AFTER_MS)
     probe.relays = relays.length
     const request = { sequence, target, address: target.address, nackAfterMs, triesPort: probe.isUrgent }
-    for (const relay of relays) gossiper.send(relay.address, { type: 'ping-request', ...request })
+    for (const relay of relays) gossiper.send(relay, { type: 'ping-request', ...request })
     const sentMs = clock.now()
     exchanger.ping(target, target.address, remainingMs, (result) => {
       if (result === 'closed') this.#portClosed(sequence, 'self')

@@ -5,6 +5,9 @@
  * two members with different records would not agree otherwise. Exchanges of an unknown type, which
  * later versions may add, get no response.
  *
+ * A push/pull names its receiver, unless it goes to a seed without a name. Another member at that
+ * address responds only with its own record, and neither side merges anything.
+ *
  * A member of another protocol version ignores a push/pull, so it looks like an unreachable one. A
  * version check tells the two apart: a starting member may serve without an unreachable member, but
  * not beside one that it cannot join.
@@ -13,7 +16,7 @@ import { type Address, RefusedError } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
 import { EXCHANGE_TIMEOUT_MS, PING_ATTEMPTS, PING_RETRY_MS } from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
-import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
+import { type Destination, isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
 import type { Ack, ExchangeMessage, PushPull } from '../wire/codec.ts'
 
 export class Exchanger {
@@ -21,6 +24,8 @@ export class Exchanger {
   readonly #clocks: PeerClocks
   readonly #merge: (state: PushPull) => void
   readonly #refused: (reason: string, from: Address) => void
+  /** The last member that has responded in the place of another one. It is logged once. */
+  #stranger = ''
 
   /** `merge` gets the records of another member, `refused` the reason why a message is invalid. */
   constructor(
@@ -36,15 +41,16 @@ export class Exchanger {
   }
 
   listen(): void {
-    const { codec, exchanges, list, turn } = this.#context
+    const { codec, exchanges, list, own, turn } = this.#context
     exchanges.onExchange((message, from, respond) => {
       turn(() => {
         const asked = this.#decode(message, from)
         // The other member rejects this response, and so it learns of the difference, too.
         if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
         else if (asked?.type === 'push-pull') {
-          this.#merge(asked)
-          respond(codec.encodeExchange(this.#state(list.all())))
+          const isReceiver = asked.receiver === '' || asked.receiver === own.record.name
+          if (isReceiver) this.#merge(asked)
+          respond(codec.encodeExchange(this.#state(isReceiver ? list.all() : [])))
         } else if (asked?.type === 'ping') {
           respond(codec.encodeExchange(this.#responseTo(asked.target, asked.sequence)))
         }
@@ -56,9 +62,10 @@ export class Exchanger {
    * Exchanges all records with a member. `done` gets the name of the member that responded, or
    * undefined. `isPortClosed`: nothing listens at the address.
    */
-  pushPull(to: Address, done: (name: string | undefined, isPortClosed: boolean) => void): void {
-    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (response, error) => {
-      if (response?.type === 'push-pull') this.#merge(response)
+  pushPull(to: Destination, done: (name: string | undefined, isPortClosed: boolean) => void): void {
+    const state = this.#state(this.#context.list.all(), to.name)
+    this.#exchange(to.address, state, EXCHANGE_TIMEOUT_MS, (response, error) => {
+      if (response?.type === 'push-pull') this.#mergeFrom(to, response)
       done(response?.type === 'push-pull' ? response.source.name : undefined, error instanceof RefusedError)
     })
   }
@@ -84,7 +91,7 @@ export class Exchanger {
       this.#exchange(to, ping, untilMs - clock.now(), (response, error) => {
         if (error instanceof RefusedError) done('closed')
         else if (response?.type === 'ack' && isSameMember(response.from, target)) done(response)
-        else if (response?.type === 'push-pull') this.#merge(response)
+        else if (response?.type === 'push-pull') this.#mergeFrom({ address: to, name: target.name }, response)
         // The kernel closes the sockets of a process one by one, and may have accepted this one.
         else if (left > 1 && clock.now() + 2 * PING_RETRY_MS < untilMs) later(PING_RETRY_MS, () => attempt(left - 1))
       })
@@ -92,14 +99,23 @@ export class Exchanger {
     attempt(PING_ATTEMPTS)
   }
 
+  #mergeFrom({ address, name }: Destination, response: PushPull): void {
+    const found = response.source.name
+    if (name === undefined || name === found) this.#merge(response)
+    else if (found !== this.#stranger) {
+      this.#stranger = found
+      this.#context.logger.warn({ address, expected: name, found }, 'not joined: the address belongs to another member')
+    }
+  }
+
   #responseTo(target: MemberIdentity, sequence: number): ExchangeMessage {
     const self = this.#context.own.record
     return isSameMember(target, self) ? { type: 'ack', sequence, from: self, ...this.#clocks.own() } : this.#state([])
   }
 
-  #state(others: readonly MemberRecord[]): PushPull {
+  #state(others: readonly MemberRecord[], receiver: string = ''): PushPull {
     const self = this.#context.own.record
-    return { type: 'push-pull', source: self, records: [self, ...others] }
+    return { type: 'push-pull', source: self, receiver, records: [self, ...others] }
   }
 
   #exchange(

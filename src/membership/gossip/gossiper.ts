@@ -5,10 +5,9 @@
  * members, and nothing if there are no updates. Urgent updates start an extra round, at most one
  * every `PROMPT_GOSSIP_INTERVAL_MS`.
  */
-import type { Address } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
 import { GOSSIP_FANOUT, PROMPT_GOSSIP_INTERVAL_MS } from '../options.ts'
-import type { MemberRecord } from '../record.ts'
+import type { Destination, MemberRecord } from '../record.ts'
 import { encodeMessage, type GossipMessage, MAX_MESSAGES, PACKET_HEAD_BYTES } from '../wire/codec.ts'
 import { Dissemination, retransmitLimit } from './dissemination.ts'
 
@@ -37,7 +36,7 @@ export class Gossiper {
    * Sends the messages in this order, with as many updates as fit. Messages that do not fit into
    * one packet get one each.
    */
-  send(to: Address, ...messages: readonly GossipMessage[]): void {
+  send(to: Destination, ...messages: readonly GossipMessage[]): void {
     const { codec, list, packets } = this.#context
     const said = messages.map(encodeMessage)
     const used = totalBytes(said)
@@ -50,13 +49,13 @@ export class Gossiper {
     const limit = retransmitLimit(list.live().length + 1)
     const update = this.#update.take(packets.maxPacketBytes - used, MAX_MESSAGES - said.length, limit)
     this.packetsSentTotal++
-    packets.send(to, codec.encodePacket([...said, ...update]))
+    packets.send(to.address, codec.encodePacket([...said, ...update], to.name))
   }
 
   round(): void {
     if (this.#update.size === 0) return
     for (const member of this.#context.list.sampleLive(GOSSIP_FANOUT)) {
-      if (this.#update.size > 0) this.send(member.address)
+      if (this.#update.size > 0) this.send(member)
     }
   }
 

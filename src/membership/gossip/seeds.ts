@@ -5,64 +5,70 @@
  * responds. After this member has joined, the interval is 5 to 10 s, so that the sides of a
  * partition find each other again. All intervals are random within limits, so that pods that start
  * together do not act together. A seed is skipped while its member is live. Callers pass the time.
+ *
+ * A seed admits one member: the one that it names, or else the first one that is found there. A
+ * stranger may get the address later.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Address } from '../../transport/transport.ts'
 import { ANNOUNCE_INTERVAL_MS, FIRST_SEED_DELAY_MS, MAX_SEED_DELAY_MS, MAX_SEEDS } from '../options.ts'
+import type { Destination } from '../record.ts'
 
-interface Seed {
+export interface Seed {
   readonly address: Address
+  /** The member that the seed admits. `undefined`: any. */
+  name: string | undefined
+  /** The name of that member, once it has responded. A host name is no member's address. */
+  responder?: string
   attempts: number
   dueMs: number
   /** A contact is in progress. */
   busy: boolean
-  /**
-   * The last member that responded there. A seed can be a host name, which is no member's address.
-   */
-  name: string | undefined
 }
 
 export class Seeds {
   readonly #random: Random
-  #seeds = new Map<Address, Seed>()
+  /** By the name and the address that were given. */
+  #seeds = new Map<string, Seed>()
 
   constructor(random: Random) {
     this.#random = random
   }
 
-  /** Seeds that were in the list before keep their back-off. */
-  replace(addresses: readonly Address[], nowMs: number): void {
-    const seeds = new Map<Address, Seed>()
-    for (const address of addresses.slice(0, MAX_SEEDS)) {
-      seeds.set(
-        address,
-        this.#seeds.get(address) ?? { address, attempts: 0, dueMs: nowMs, busy: false, name: undefined },
-      )
+  /** Seeds that were in the list before keep their back-off and their member. */
+  replace(destinations: readonly Destination[], nowMs: number): void {
+    const seeds = new Map<string, Seed>()
+    for (const { name, address } of destinations.slice(0, MAX_SEEDS)) {
+      const id = `${name ?? ''}=${address}`
+      seeds.set(id, this.#seeds.get(id) ?? { address, name, attempts: 0, dueMs: nowMs, busy: false })
     }
     this.#seeds = seeds
   }
 
   /**
    * Returns up to `count` seeds to contact now, in the order of the list. They are busy until
-   * `tried` is called.
+   * `tried` is called. `liveAt` returns the name of the live member of a seed, if there is one.
    */
-  takeDue(nowMs: number, count: number, isMet: (address: Address, name: string | undefined) => boolean): Address[] {
-    const due: Address[] = []
+  takeDue(nowMs: number, count: number, liveAt: (seed: Seed) => string | undefined): Seed[] {
+    const due: Seed[] = []
     for (const seed of this.#seeds.values()) {
       if (due.length >= count) break
-      if (seed.busy || seed.dueMs > nowMs || isMet(seed.address, seed.name)) continue
+      if (seed.busy || seed.dueMs > nowMs) continue
+      const live = liveAt(seed)
+      seed.name ??= live
+      if (live !== undefined) continue
       seed.busy = true
-      due.push(seed.address)
+      due.push(seed)
     }
     return due
   }
 
   /** A contact has ended. `name` is the member that responded. */
-  tried(address: Address, name: string | undefined, joined: boolean, nowMs: number): void {
-    const seed = this.#seeds.get(address)
-    if (seed === undefined) return
+  tried(seed: Seed, name: string | undefined, joined: boolean, nowMs: number): void {
     seed.busy = false
-    seed.name = name ?? seed.name
+    seed.name ??= name
+    if (name !== undefined && name === seed.name) seed.responder = name
+    if (![...this.#seeds.values()].includes(seed)) return
     const backoffMs = FIRST_SEED_DELAY_MS * 2 ** Math.min(seed.attempts++, 10)
     const jitter = this.#random.next()
     if (backoffMs <= MAX_SEED_DELAY_MS) seed.dueMs = nowMs + backoffMs * (0.75 + jitter / 2)

@@ -2,19 +2,23 @@
  * The messages of membership as bytes.
  *
  *     head      'JD' | cluster u64 | protocol min u8 | max u8 | current u8
- *     packet    head | count u8 | count times: type u8, length u16, body       (at most 1400 bytes)
- *     exchange  head | type u8, length u32, body                               (at most 4 MiB)
+ *     packet    head | receiver u32 | count u8 | count times: type u8, length u16, body    (at most 1400 bytes)
+ *     exchange  head | type u8, length u32, body                                           (at most 4 MiB)
  *
  * The cluster is the start of the SHA-256 of its id. Pod addresses are reused, and a packet that
  * reaches another cluster must not introduce members there. Its last 16 bits are inverted for the
  * databases that are not sharded, because members must agree on the slots of keys. Senders without
  * a common protocol version are rejected. The head and the ping are the same in all versions.
  *
+ * The receiver of a packet is the CRC-32 of its name, or 0 in a reply. Two clusters may have the
+ * same id, and a member of one can get the address of a dead member of the other.
+ *
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.
  */
 
 import { createHash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import {
   bool,
@@ -50,7 +54,7 @@ export type PushPull = Message<'push-pull'>
 export type GossipMessage = Ping | PingRequest | Ack | Nack | Message<'member'>
 export type ExchangeMessage = PushPull | Ping | Ack
 
-export type DecodeFailure = 'malformed' | 'foreign' | 'sharding' | 'protocol'
+export type DecodeFailure = 'malformed' | 'foreign' | 'misdirected' | 'sharding' | 'protocol'
 export type Decoded<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly reason: DecodeFailure }
@@ -58,15 +62,15 @@ export type Decoded<T> =
 export const MAX_MESSAGES = 255
 export const MAX_PUSH_PULL_MEMBERS = 4096
 const MAX_EXCHANGE_BYTES = 4 * 1024 * 1024
-/** Room for the head and the source of a push/pull, and its signature (signed-exchanges.ts). */
-const EXCHANGE_OVERHEAD_BYTES = 256
+/** Room for the head and the names of a push/pull, and its signature (signed-exchanges.ts). */
+const EXCHANGE_OVERHEAD_BYTES = 512
 
 const MAGIC = 0x4a44
 const HIGHEST_VERSION = 255
 const CLUSTER_BYTES = 8
 const SHARDING_AT = CLUSTER_BYTES - 2
-/** Head and count of a packet. The rest of `maxPacketBytes` is for messages. */
-export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 1
+/** Head, receiver and count of a packet. The rest of `maxPacketBytes` is for messages. */
+export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 4 + 1
 
 /** The clocks follow: clock u48, wall clock u48. */
 const FLAG_CLOCK = 1
@@ -115,7 +119,8 @@ const BODIES = {
   ack,
   nack: struct({ sequence: u32, isPortClosed: bool }),
   member: struct({ record: recordIn(rest) }),
-  'push-pull': struct({ source: identity, records: list(recordCount, recordIn(shortBlock)) }),
+  /** Only the member `receiver` merges the records. Empty: any member does. */
+  'push-pull': struct({ source: identity, receiver: text, records: list(recordCount, recordIn(shortBlock)) }),
 } satisfies Record<MessageType, unknown>
 
 export class Codec {
@@ -126,15 +131,18 @@ export class Codec {
     this.#cluster.writeUInt16BE(this.#cluster.readUInt16BE(SHARDING_AT) ^ unshardedDatabases, SHARDING_AT)
   }
 
-  /** `messages` come from `encodeMessage`. At most 255. */
-  encodePacket(messages: readonly Buffer[]): Buffer {
-    const writer = this.#head().u8(messages.length)
+  /** `messages` come from `encodeMessage`. At most 255. A reply needs no `receiver`. */
+  encodePacket(messages: readonly Buffer[], receiver: string = ''): Buffer {
+    const writer = this.#head().u32(crc32(receiver)).u8(messages.length)
     for (const message of messages) writer.raw(message)
     return writer.toBuffer()
   }
 
-  decodePacket(packet: Buffer): Decoded<GossipMessage[]> {
-    return this.#decode(packet, (reader) => {
+  /** A packet for another member than `self` is rejected. */
+  decodePacket(packet: Buffer, self: string): Decoded<GossipMessage[]> {
+    const decoded = this.#decode(packet, (reader) => {
+      const receiver = reader.u32()
+      if (receiver !== 0 && receiver !== crc32(self)) return null
       const messages: GossipMessage[] = []
       for (let count = reader.u8(); count > 0; count--) {
         const message = decodeBody(reader.u8(), shortBlock.read(reader))
@@ -142,6 +150,8 @@ export class Codec {
       }
       return messages
     })
+    if (!decoded.ok) return decoded
+    return decoded.value === null ? { ok: false, reason: 'misdirected' } : { ok: true, value: decoded.value }
   }
 
   /** A push/pull leaves out its last records above 4096 records or 4 MiB. */

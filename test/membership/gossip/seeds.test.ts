@@ -2,21 +2,24 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { Seeds } from '../../../src/membership/gossip/seeds.ts'
+import { type Seed, Seeds } from '../../../src/membership/gossip/seeds.ts'
+import type { Destination } from '../../../src/membership/record.ts'
 
 const test = suite('seeds')
 
-const nobodyIsMet = (): boolean => false
+const nobody = (): undefined => undefined
+const at = (...addresses: string[]): Destination[] => addresses.map((address) => ({ address }))
+const addressesOf = (seeds: readonly Seed[]): string[] => seeds.map(({ address }) => address)
 
 /** Returns the times at which a seed without a response is contacted. */
 function attempts(joined: boolean, untilMs: number): number[] {
   const seeds = new Seeds(new SeededRandom(1))
-  seeds.replace(['a:1'], 0)
+  seeds.replace(at('a:1'), 0)
   const times: number[] = []
   for (let nowMs = 0; nowMs < untilMs; nowMs += 10) {
-    for (const address of seeds.takeDue(nowMs, 9, nobodyIsMet)) {
+    for (const seed of seeds.takeDue(nowMs, 9, nobody)) {
       times.push(nowMs)
-      seeds.tried(address, undefined, joined, nowMs)
+      seeds.tried(seed, undefined, joined, nowMs)
     }
   }
   return times
@@ -42,32 +45,34 @@ test('after joining: the first attempts are as fast, and later ones are 5 to 10 
 
 test('a seed that is being contacted or has been met is skipped', () => {
   const seeds = new Seeds(new SeededRandom(1))
-  seeds.replace(['a:1', 'b:1', 'c:1'], 0)
-  assert.equal(
-    seeds.takeDue(0, 9, (address) => address === 'b:1'),
-    ['a:1', 'c:1'],
-  )
-  assert.equal(seeds.takeDue(10_000, 9, nobodyIsMet), ['b:1'])
+  seeds.replace(at('a:1', 'b:1', 'c:1'), 0)
+  const due = seeds.takeDue(0, 9, ({ address }) => (address === 'b:1' ? 'b' : undefined))
+  assert.equal(addressesOf(due), ['a:1', 'c:1'])
+  assert.equal(addressesOf(seeds.takeDue(10_000, 9, nobody)), ['b:1'])
 })
 
-test('the member that responded at a seed is remembered', () => {
+test('a seed admits the member that it names, or else the first one that responds or is live there', () => {
   const seeds = new Seeds(new SeededRandom(1))
-  seeds.replace(['host-name:1'], 0)
-  seeds.takeDue(0, 1, nobodyIsMet)
-  seeds.tried('host-name:1', 'a-0', true, 0)
-  seeds.takeDue(60_000, 1, (_address, name) => {
-    assert.is(name, 'a-0')
-    return true
-  })
+  seeds.replace([{ address: 'a:1', name: 'named' }, ...at('b:1', 'c:1')], 0)
+  for (const seed of seeds.takeDue(0, 9, ({ address }) => (address === 'c:1' ? 'live' : undefined)))
+    seeds.tried(seed, 'first', true, 0)
+  for (const seed of seeds.takeDue(60_000, 9, nobody)) seeds.tried(seed, 'second', true, 60_000)
+  assert.equal(
+    seeds.takeDue(120_000, 9, nobody).map(({ name, responder }) => [name, responder]),
+    [
+      ['named', undefined],
+      ['first', 'first'],
+      ['live', undefined],
+    ],
+  )
 })
 
 test('a new list keeps the backoff of its known seeds', () => {
   const seeds = new Seeds(new SeededRandom(1))
-  seeds.replace(['a:1'], 0)
-  seeds.takeDue(0, 1, nobodyIsMet)
-  seeds.tried('a:1', undefined, false, 0)
-  seeds.replace(['a:1', 'b:1'], 1)
-  assert.equal(seeds.takeDue(1, 9, nobodyIsMet), ['b:1'])
+  seeds.replace(at('a:1'), 0)
+  for (const seed of seeds.takeDue(0, 1, nobody)) seeds.tried(seed, undefined, false, 0)
+  seeds.replace(at('a:1', 'b:1'), 1)
+  assert.equal(addressesOf(seeds.takeDue(1, 9, nobody)), ['b:1'])
 })
 
 test.run()

@@ -147,7 +147,7 @@ test('a member without keys reads signed packets, and members that do not verify
   const packet = codec.encodePacket([encodeMessage(message)])
   const loop = new Loop()
   new SignedPackets(loop, ring([OLD])).send('b:1', packet)
-  assert.equal(codec.decodePacket(loop.sent[0] as Buffer), { ok: true, value: [message] })
+  assert.equal(codec.decodePacket(loop.sent[0] as Buffer, 'a-0'), { ok: true, value: [message] })
 
   for (const [verifies, hears] of [
     [true, false],
@@ -211,10 +211,15 @@ test('a recorded response is not accepted for a later request with the same cont
 test('without verification, members with and without keys can exchange in both directions', () => {
   const keyless = new Loop()
   const codec = new Codec('cluster')
-  const push = codec.encodeExchange({ type: 'push-pull', source: record(), records: [record()] })
+  const push = codec.encodeExchange({ type: 'push-pull', source: record(), receiver: '', records: [record()] })
   const decoded = {
     ok: true,
-    value: { type: 'push-pull', source: { name: 'a-0', generation: record().generation }, records: [record()] },
+    value: {
+      type: 'push-pull',
+      source: { name: 'a-0', generation: record().generation },
+      receiver: '',
+      records: [record()],
+    },
   }
   const read = (bytes: Buffer): unknown => codec.decodeExchange(bytes)
 

@@ -55,20 +55,32 @@ const MESSAGES: readonly GossipMessage[] = [
 const EXCHANGES: readonly ExchangeMessage[] = [
   { type: 'ping', sequence: 0, target: identity, source: other },
   { type: 'ack', sequence: 9, from: identity },
-  { type: 'push-pull', source: identity, records: [] },
-  { type: 'push-pull', source: identity, records: [record(), record({ name: 'b-0', state: 'dead' })] },
+  { type: 'push-pull', source: identity, receiver: '', records: [] },
+  { type: 'push-pull', source: identity, receiver: 'b-0', records: [record(), record({ name: 'b-0', state: 'dead' })] },
 ]
+/** Without the receiver and the count of a packet. */
+const HEAD_BYTES = PACKET_HEAD_BYTES - 5
 const PACKET = codec.encodePacket(MESSAGES.map(encodeMessage))
 
 test('every message is decoded as it was encoded', () => {
-  assert.equal(codec.decodePacket(PACKET), { ok: true, value: MESSAGES })
+  assert.equal(codec.decodePacket(PACKET, 'a-0'), { ok: true, value: MESSAGES })
   for (const message of EXCHANGES)
     assert.equal(codec.decodeExchange(codec.encodeExchange(message)), { ok: true, value: message })
 })
 
+test('a packet that names another receiver is rejected', () => {
+  const packet = codec.encodePacket([], 'a-0')
+  assert.equal(codec.decodePacket(packet, 'a-0'), { ok: true, value: [] })
+  assert.equal(codec.decodePacket(packet, 'a-1'), { ok: false, reason: 'misdirected' })
+})
+
 test('a message that is truncated at any byte is malformed', () => {
   for (let length = 0; length < PACKET.length; length++) {
-    assert.equal(codec.decodePacket(PACKET.subarray(0, length)), { ok: false, reason: 'malformed' }, `${length} bytes`)
+    assert.equal(
+      codec.decodePacket(PACKET.subarray(0, length), 'a-0'),
+      { ok: false, reason: 'malformed' },
+      `${length} bytes`,
+    )
   }
   for (const message of EXCHANGES) {
     const whole = codec.encodeExchange(message)
@@ -83,11 +95,11 @@ test('a message that is truncated at any byte is malformed', () => {
 })
 
 test('random bytes, with or without a valid header, never throw another error', () => {
-  const head = PACKET.subarray(0, PACKET_HEAD_BYTES - 1)
+  const head = PACKET.subarray(0, HEAD_BYTES)
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       for (const garbage of [Buffer.from(bytes), Buffer.concat([head, bytes])]) {
-        codec.decodePacket(garbage)
+        codec.decodePacket(garbage, 'a-0')
         codec.decodeExchange(garbage)
       }
     }),
@@ -97,7 +109,7 @@ test('random bytes, with or without a valid header, never throw another error', 
     fc.property(fc.nat(PACKET.length - 1), fc.nat(255), (at, value) => {
       const garbled = Buffer.from(PACKET)
       garbled[at] = value
-      codec.decodePacket(garbled)
+      codec.decodePacket(garbled, 'a-0')
     }),
     { numRuns: 2_000 },
   )
@@ -163,7 +175,7 @@ test('a time out of range becomes the nearest possible one, without its fraction
     from: identity,
     clock: { clockMs: -1, wallMs: 2 ** 50, settled: true },
   })
-  const decoded = codec.decodePacket(codec.encodePacket([encoded]))
+  const decoded = codec.decodePacket(codec.encodePacket([encoded]), 'a-0')
   assert.ok(decoded.ok && decoded.value[0]?.type === 'ack')
   assert.equal(decoded.value[0].clock, { clockMs: 0, wallMs: 2 ** 48 - 1, settled: true })
 })
@@ -210,11 +222,8 @@ test('unknown types of messages are skipped, and the others are read', () => {
   const unknown = Buffer.from([200, 0, 5, 1, 2, 3, 4, 5])
   const nack: GossipMessage = { type: 'nack', sequence: 3, isPortClosed: false }
   const packet = codec.encodePacket([unknown, encodeMessage(nack), unknown])
-  assert.equal(codec.decodePacket(packet), { ok: true, value: [nack] })
-  const exchange = Buffer.concat([
-    PACKET.subarray(0, PACKET_HEAD_BYTES - 1),
-    new ByteWriter().u8(99).block(unknown).toBuffer(),
-  ])
+  assert.equal(codec.decodePacket(packet, 'a-0'), { ok: true, value: [nack] })
+  const exchange = Buffer.concat([PACKET.subarray(0, HEAD_BYTES), new ByteWriter().u8(99).block(unknown).toBuffer()])
   assert.equal(codec.decodeExchange(exchange), { ok: true, value: null })
 })
 
@@ -225,12 +234,12 @@ test('unknown fields in messages, and bytes after the last message, are ignored'
     const appended = Buffer.concat([encoded, Buffer.from('tomorrow')])
     appended.writeUInt16BE(encoded.length - 3 + 8, 1)
     const packet = Buffer.concat([codec.encodePacket([appended]), Buffer.from('trailer')])
-    assert.equal(codec.decodePacket(packet), { ok: true, value: [message] }, message.type)
+    assert.equal(codec.decodePacket(packet, 'a-0'), { ok: true, value: [message] }, message.type)
   }
   for (const message of EXCHANGES) {
     const encoded = codec.encodeExchange(message)
     const appended = Buffer.concat([encoded, Buffer.from('tomorrow')])
-    const lengthAt = PACKET_HEAD_BYTES
+    const lengthAt = HEAD_BYTES + 1
     appended.writeUInt32BE(appended.readUInt32BE(lengthAt) + 8, lengthAt)
     assert.equal(codec.decodeExchange(appended), { ok: true, value: message }, message.type)
   }
@@ -251,19 +260,19 @@ test('a record in an unknown state counts as a live member', () => {
   assert.is(bytes[stateAt], 0)
   bytes[stateAt] = 9
   const message = Buffer.concat([Buffer.from([5, 0, bytes.length]), bytes])
-  assert.equal(codec.decodePacket(codec.encodePacket([message])), {
+  assert.equal(codec.decodePacket(codec.encodePacket([message]), 'a-0'), {
     ok: true,
     value: [{ type: 'member', record: record({ state: 'alive' }) }],
   })
 })
 
 test('packets of another cluster are foreign, and an unknown header is malformed', () => {
-  assert.equal(new Codec('another').decodePacket(PACKET), { ok: false, reason: 'foreign' })
+  assert.equal(new Codec('another').decodePacket(PACKET, 'a-0'), { ok: false, reason: 'foreign' })
   assert.equal(new Codec('another').decodeExchange(codec.encodeExchange(EXCHANGES[0] as ExchangeMessage)), {
     ok: false,
     reason: 'foreign',
   })
-  assert.equal(codec.decodePacket(Buffer.from('GET / HTTP/1.1\r\n\r\n')), { ok: false, reason: 'malformed' })
+  assert.equal(codec.decodePacket(Buffer.from('GET / HTTP/1.1\r\n\r\n'), 'a-0'), { ok: false, reason: 'malformed' })
 })
 
 for (const [min, max, meets] of [
@@ -275,8 +284,8 @@ for (const [min, max, meets] of [
 ] as const) {
   test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 3`, () => {
     const packet = codec.encodePacket([])
-    packet.set([min, max, max], PACKET_HEAD_BYTES - 4)
-    assert.equal(codec.decodePacket(packet), meets ? { ok: true, value: [] } : { ok: false, reason: 'protocol' })
+    packet.set([min, max, max], HEAD_BYTES - 3)
+    assert.equal(codec.decodePacket(packet, 'a-0'), meets ? { ok: true, value: [] } : { ok: false, reason: 'protocol' })
   })
 }
 
@@ -284,7 +293,7 @@ test('names, metadata, generations and unknown fields over their limits are malf
   const refused = (bytes: Buffer): void => {
     assert.throws(() => decodeRecord(bytes))
     const message = Buffer.concat([Buffer.from([5, bytes.length >> 8, bytes.length & 0xff]), bytes])
-    assert.equal(codec.decodePacket(codec.encodePacket([message])), { ok: false, reason: 'malformed' })
+    assert.equal(codec.decodePacket(codec.encodePacket([message]), 'a-0'), { ok: false, reason: 'malformed' })
   }
   refused(encodeRecord(record({ name: '' })))
   refused(encodeRecord(record({ name: 'n'.repeat(129) })))
@@ -298,11 +307,11 @@ test('names, metadata, generations and unknown fields over their limits are malf
 
 test('a push/pull has a limited number of members, and one with a larger count is malformed', () => {
   const records = Array.from({ length: MAX_PUSH_PULL_MEMBERS + 10 }, (_, i) => record({ name: `a-${i}` }))
-  const encoded = codec.encodeExchange({ type: 'push-pull', source: identity, records })
+  const encoded = codec.encodeExchange({ type: 'push-pull', source: identity, receiver: '', records })
   const decoded = codec.decodeExchange(encoded)
   assert.ok(decoded.ok && decoded.value?.type === 'push-pull')
   assert.is(decoded.value.records.length, MAX_PUSH_PULL_MEMBERS)
-  const countAt = PACKET_HEAD_BYTES + 4 + 1 + identity.name.length + 6
+  const countAt = HEAD_BYTES + 5 + 1 + identity.name.length + 6 + 1
   assert.is(encoded.readUInt32BE(countAt), MAX_PUSH_PULL_MEMBERS)
   encoded.writeUInt32BE(MAX_PUSH_PULL_MEMBERS + 1, countAt)
   assert.equal(codec.decodeExchange(encoded), { ok: false, reason: 'malformed' })
@@ -312,7 +321,7 @@ test('a push/pull with the largest records is below 4 MiB', () => {
   const metaBytes = Buffer.concat([encodeMeta(meta('u'.repeat(200))), Buffer.alloc(200)])
   const large = record({ metaBytes, extra: Buffer.alloc(256), address: 'x'.repeat(255), suspectedBy: 'x'.repeat(128) })
   const records = Array.from({ length: MAX_PUSH_PULL_MEMBERS }, (_, i) => ({ ...large, name: `${i}`.padEnd(128, 'x') }))
-  const encoded = codec.encodeExchange({ type: 'push-pull', source: identity, records })
+  const encoded = codec.encodeExchange({ type: 'push-pull', source: identity, receiver: '', records })
   assert.ok(encoded.length <= 4 * 1024 * 1024)
   assert.ok(codec.decodeExchange(encoded).ok)
 })
@@ -321,7 +330,7 @@ test('a packet has at most 255 messages', () => {
   const nacks = Array.from({ length: MAX_MESSAGES }, () =>
     encodeMessage({ type: 'nack', sequence: 1, isPortClosed: false }),
   )
-  const decoded = codec.decodePacket(codec.encodePacket(nacks))
+  const decoded = codec.decodePacket(codec.encodePacket(nacks), 'a-0')
   assert.ok(decoded.ok)
   assert.is(decoded.value.length, MAX_MESSAGES)
 })

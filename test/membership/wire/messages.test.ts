@@ -44,21 +44,16 @@ test('a ping for this process is acknowledged', () => {
   ])
 })
 
-test('a ping for another process or name gets the current record instead of an ack', () => {
+test('a ping for another process gets the current record instead of an ack', () => {
   const { cluster, node, scripted } = scene()
   cluster.clock.advance(1_000)
-  for (const target of [
-    { name: 'a-0', generation: own(node).generation - 1 },
-    { name: 'z-9', generation: own(node).generation },
-  ]) {
-    scripted.packets.length = 0
-    scripted.say(node, { type: 'ping', sequence: 42, target, source: scripted.record })
-    cluster.clock.advance(4)
-    assert.is(scripted.heard('ack').length, 0)
-    assert.ok(scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.state === 'alive'))
-    const response = scripted.exchange(node, { type: 'ping', sequence: 1, target, source: scripted.record })
-    assert.is(response?.type, 'push-pull')
-  }
+  const target = { name: 'a-0', generation: own(node).generation - 1 }
+  scripted.packets.length = 0
+  scripted.say(node, { type: 'ping', sequence: 42, target, source: scripted.record })
+  cluster.clock.advance(4)
+  assert.is(scripted.heard('ack').length, 0)
+  assert.ok(scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.state === 'alive'))
+  assert.is(scripted.exchange(node, { type: 'ping', sequence: 1, target, source: scripted.record })?.type, 'push-pull')
   assert.is(
     scripted.exchange(node, { type: 'ping', sequence: 1, target: own(node), source: scripted.record })?.type,
     'ack',
