@@ -8,7 +8,7 @@
  */
 import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
-import { ConfigError, helpText, processOptions } from './config/index.ts'
+import { ConfigError, helpText, type ProcessOptions, processOptions } from './config/index.ts'
 import { SystemClock } from './lib/clock.ts'
 import { SHARED_BLOCK_BYTES } from './lib/garbage.ts'
 import { SystemRandom } from './lib/random.ts'
@@ -26,11 +26,11 @@ if (process.argv.includes('--version')) {
   process.exit(0)
 }
 Buffer.poolSize = SHARED_BLOCK_BYTES
-await run(optionsOrExit())
+await run(await optionsOrExit())
 
-function optionsOrExit(): ReturnType<typeof processOptions> {
+async function optionsOrExit(): Promise<ProcessOptions> {
   try {
-    return processOptions()
+    return await processOptions()
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     console.error(`jackdaw: ${error.message}`)
@@ -38,7 +38,7 @@ function optionsOrExit(): ReturnType<typeof processOptions> {
   }
 }
 
-async function run({ options, advice, otlpProtocol }: ReturnType<typeof processOptions>): Promise<void> {
+async function run({ options, advice, otlpProtocol }: ProcessOptions): Promise<void> {
   const { logger, lostLines } = openLog(options.logLevel, options.name)
   const clock = new SystemClock()
   let server: Server | null = null

@@ -2,10 +2,11 @@
  * The public interface of the configuration. Only this folder reads the environment of the process.
  */
 
-import { readMachine } from './machine.ts'
-import type { Options } from './option-table.ts'
-import { readOptions } from './options.ts'
+import { type Machine, readMachine } from './machine.ts'
+import { EVERY_ADDRESS, type Options } from './option-table.ts'
+import { isGiven, readOptions } from './options.ts'
 import { type OtlpProtocol, readOtlpProtocol } from './otlp.ts'
+import { routedAddress } from './route.ts'
 import { configWarnings } from './warnings.ts'
 
 export { ConfigError } from './config-error.ts'
@@ -14,9 +15,28 @@ export { helpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'
 
-/** Returns the options of this process and warnings for the log. Throws `ConfigError`. */
-export function processOptions(): { options: Options; advice: readonly string[]; otlpProtocol: OtlpProtocol | null } {
-  const machine = readMachine()
-  const options = readOptions(process.argv.slice(2), process.env, machine)
-  return { options, advice: configWarnings(options, machine, process.env), otlpProtocol: readOtlpProtocol(process.env) }
+export interface ProcessOptions {
+  readonly options: Options
+  /** Warnings for the log. */
+  readonly advice: readonly string[]
+  readonly otlpProtocol: OtlpProtocol | null
+}
+
+/** Rejects with a `ConfigError` if an option is invalid. */
+export async function processOptions(): Promise<ProcessOptions> {
+  const { env } = process
+  const argv = process.argv.slice(2)
+  const machine = await withRoute(readMachine(), argv)
+  const options = readOptions(argv, env, machine)
+  return { options, advice: configWarnings(options, machine, env), otlpProtocol: readOtlpProtocol(env) }
+}
+
+/** Puts the address that leads to the other members first, if `advertiseHost` must be guessed. */
+async function withRoute(machine: Machine, argv: readonly string[]): Promise<Machine> {
+  const { addresses } = machine
+  const options = readOptions(argv, process.env, machine)
+  if (addresses.length < 2 || !EVERY_ADDRESS.has(options.host) || isGiven('advertiseHost', argv, process.env))
+    return machine
+  const routed = await routedAddress(options, addresses)
+  return routed === null ? machine : { ...machine, addresses: [...new Set([routed, ...addresses])] }
 }

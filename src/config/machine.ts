@@ -9,10 +9,12 @@ import { readCpuLimit, readMemoryLimit, readOpenFilesLimit } from './container-l
 
 /** Every IPv6 interface has a link-local address, which is valid on its own network only. */
 const LINK_LOCAL = /^fe[89ab]/
+/** An IPv4 link-local address is rarely a way to other members, so it comes last. */
+const IPV4_LINK_LOCAL = /^169\.254\./
 
 export interface Machine {
   readonly hostname: string
-  /** Addresses that other machines may reach: IPv4 first, then in the order of the interfaces. */
+  /** Addresses that other machines may reach, the most likely first: IPv4 before IPv6. */
   readonly addresses: readonly string[]
   /** `null` if there is no limit. */
   readonly memoryLimitBytes: number | null
@@ -27,7 +29,7 @@ export function readMachine(): Machine {
     .flatMap((addressesOfOne) => addressesOfOne ?? [])
     .filter((address) => !address.internal && !LINK_LOCAL.test(address.address))
     .map((address) => address.address)
-    .sort((a, b) => isIP(a) - isIP(b))
+    .sort((a, b) => Number(IPV4_LINK_LOCAL.test(a)) - Number(IPV4_LINK_LOCAL.test(b)) || isIP(a) - isIP(b))
   return {
     hostname: hostname(),
     addresses,

@@ -209,7 +209,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: HOST,
     fallback: advertised,
     fallbackText:
-      '`host` if it is a single address, else the first external address of the machine, IPv4 if there is one',
+      '`host` if it is a single address, else the address with the route to the seeds or to `dnsName`, else the first external address, IPv4 if there is one',
     doc: 'Address at which the other members reach this one.',
   },
   advertiseDomain: {

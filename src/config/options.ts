@@ -66,10 +66,9 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   for (const name of OPTION_NAMES) {
     const row: AnyOptionRow = OPTION_TABLE[name]
     const flag = flags.get(name)
-    const variable = env[envOf(name)]
+    const variable = variableOf(name, env)
     if (flag !== undefined) filled[name] = parseValue(row.type, flagOf(name), flag)
-    else if (variable !== undefined && variable !== '' && !URL_OF_SERVICE.test(variable))
-      filled[name] = parseValue(row.type, envOf(name), variable)
+    else if (variable !== undefined) filled[name] = parseValue(row.type, envOf(name), variable)
   }
   // A default may depend on any given option, and on the defaults before it.
   for (const name of OPTION_NAMES)
@@ -80,6 +79,16 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   const options = Object.freeze(filled as unknown as Options)
   refuseContradictions(options, machine)
   return options
+}
+
+/** Whether a flag or a variable sets the option. */
+export function isGiven(name: keyof Options, argv: readonly string[], env: Environment): boolean {
+  return readFlags(argv).has(name) || variableOf(name, env) !== undefined
+}
+
+function variableOf(name: keyof Options, env: Environment): string | undefined {
+  const variable = env[envOf(name)]
+  return variable === undefined || variable === '' || URL_OF_SERVICE.test(variable) ? undefined : variable
 }
 
 /** Returns the maximum number of clients of each protocol server within the limit of open files. */
