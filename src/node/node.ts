@@ -324,6 +324,7 @@ export class Node {
     if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
     const { disagreement } = this.#membership
     if (disagreement !== null) return DISAGREEMENTS[disagreement]
+    if (this.#reach.isApart) return 'waiting for a stream to another member'
     if (!this.#clockSync.settled) return 'waiting for the clock of another member'
     const { unownedSlots, inSyncSlots } = this.#replication.stats()
     return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`
@@ -412,7 +413,7 @@ export class Node {
       calls: this.#calls.stats(),
       time: this.#clockSync.stats(),
       relay: this.#relay.stats(),
-      unreachedMembers: this.#reach.unreached,
+      unreachedMembers: this.#reach.unreached.length,
       draining: this.#leaving,
       featureLevel: this.#featureLevel.level,
     }
@@ -651,7 +652,7 @@ export class Node {
    */
   #mayStartFailover(): boolean {
     // A rolling update must stop at this member. It would start a second cache.
-    if (!this.#ready && this.#membership.disagreement !== null) return false
+    if (!this.#ready && (this.#membership.disagreement !== null || this.#reach.isApart)) return false
     return (
       this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
     )

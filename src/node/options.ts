@@ -33,6 +33,11 @@ export const MAX_REGISTERED_SEEDS = 64
  * gossip has detected the crash.
  */
 export const STREAM_FAILURE_MS = 10_000
+/**
+ * How long a dead member that streams have never reached keeps a new member from starting. A member
+ * with a wrong address returns sooner, because seeds are contacted every 10 s or less.
+ */
+export const UNREACHED_DEAD_MS = 20_000
 
 // Service label
 

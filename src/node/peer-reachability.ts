@@ -6,13 +6,17 @@
  * of the live members, including itself, takes no slots and transfers its own. Otherwise every
  * member behind such a firewall would serve a cache of its own. Exactly half changes nothing: two
  * running members that lose their streams both continue, and two starting ones both wait.
+ *
+ * A member with a wrong address answers at its seed, is declared dead, and returns. Both sides
+ * would find themselves alone in between. So a member that has never reached another one remembers
+ * its failures beyond a death, and does not start while it has any.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Swim } from '../membership/index.ts'
 import type { Calls } from '../transport/calls.ts'
 import type { Address } from '../transport/transport.ts'
-import { STREAM_FAILURE_MS } from './options.ts'
+import { STREAM_FAILURE_MS, UNREACHED_DEAD_MS } from './options.ts'
 
 export interface PeerReachabilityParts {
   readonly clock: Clock
@@ -25,18 +29,24 @@ export interface PeerReachabilityParts {
 
 interface Failure {
   readonly sinceMs: number
+  /** When the member was last seen live. */
+  liveMs: number
   /** The address that cannot be reached. */
   address: Address
   reported: boolean
 }
 
+const NEVER_REACHED = 'no member reaches this one at its advertised address: check advertiseHost and the firewall'
+
 export class PeerReachability {
   readonly #parts: PeerReachabilityParts
-  /** By name of a live member. */
+  /** By name. */
   readonly #failures = new Map<string, Failure>()
   #live = 0
   #most = false
   #hasReached = false
+  /** Some member has opened a stream to this one. */
+  #wasReached = false
   #fewSinceMs: number | null = null
 
   constructor(parts: PeerReachabilityParts) {
@@ -48,21 +58,22 @@ export class PeerReachability {
     return this.#live === 0 || this.#most
   }
 
+  /** Whether another member runs, and streams have never connected this one with any. */
+  get isApart(): boolean {
+    return !this.#hasReached && this.#failures.size > 0
+  }
+
   /** Live members whose streams have failed for 10 s or longer. */
-  get unreached(): number {
-    let count = 0
-    for (const { reported } of this.#failures.values()) if (reported) count++
-    return count
+  get unreached(): string[] {
+    return [...this.#failures].filter(([, { reported }]) => reported).map(([name]) => name)
   }
 
   /** A description with the addresses that cannot be reached. Empty if there are none. */
   describe(): string {
-    const reported = [...this.#failures]
-      .filter(([, failure]) => failure.reported)
-      .map(([name, { address }]) => `${name} (${address})`)
-    return reported.length === 0
-      ? ''
-      : `gossip reaches members that streams do not; check that the peer port is open: ${reported.join(', ')}`
+    const reported = this.unreached.map((name) => `${name} (${this.#failures.get(name)?.address})`)
+    if (reported.length === 0) return ''
+    const others = `gossip reaches members that streams do not; check the address and that the peer port is open: ${reported.join(', ')}`
+    return this.#wasReached ? others : `${NEVER_REACHED} (${this.#parts.ownAddress}); ${others}`
   }
 
   /** Must be called at every tick. O(members). */
@@ -73,10 +84,11 @@ export class PeerReachability {
     let reached = 0
     for (const { name, state, meta } of membership.members()) {
       if (state !== 'alive' && state !== 'suspect') {
-        this.#failures.delete(name)
+        if (state === 'left' || !this.#remembers(name, nowMs)) this.#failures.delete(name)
         continue
       }
       live++
+      this.#wasReached ||= calls.isReachedBy(name)
       const reaches = calls.isOpen(name)
       if (reaches && calls.isReachedBy(name)) {
         reached++
@@ -86,6 +98,11 @@ export class PeerReachability {
     }
     this.#live = live
     this.#update((reached + 1) * 2 - (live + 1), nowMs)
+  }
+
+  #remembers(dead: string, nowMs: number): boolean {
+    const failure = this.#failures.get(dead)
+    return !this.#hasReached && failure !== undefined && nowMs - failure.liveMs < UNREACHED_DEAD_MS
   }
 
   /** `margin` is above 0 if most members are reached. */
@@ -108,15 +125,17 @@ export class PeerReachability {
   }
 
   #fails(peer: string, address: Address, nowMs: number): void {
-    const failure = this.#failures.get(peer)
-    if (failure === undefined) this.#failures.set(peer, { sinceMs: nowMs, address, reported: false })
-    else if (!failure.reported && nowMs - failure.sinceMs >= STREAM_FAILURE_MS) {
-      failure.address = address
-      failure.reported = true
-      this.#parts.logger.warn(
-        { peer, address },
-        'gossip reaches a member, but its peer port does not answer: check the firewall and any certificates',
-      )
-    }
+    const { logger, ownAddress } = this.#parts
+    const failure = this.#failures.get(peer) ?? { sinceMs: nowMs, liveMs: nowMs, address, reported: false }
+    this.#failures.set(peer, failure)
+    failure.liveMs = nowMs
+    if (failure.reported || nowMs - failure.sinceMs < STREAM_FAILURE_MS) return
+    if (!this.#wasReached && this.unreached.length === 0) logger.error({ address: ownAddress }, NEVER_REACHED)
+    failure.address = address
+    failure.reported = true
+    logger.warn(
+      { peer, address },
+      'gossip reaches a member, but its peer port does not answer: check the address, the firewall and any certificates',
+    )
   }
 }

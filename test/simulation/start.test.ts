@@ -83,6 +83,52 @@ for (const [direction, [out, back]] of Object.entries(BROKEN)) {
   })
 }
 
+const WRONG = ['169.254.0.1', '169.254.0.2']
+
+for (const wrong of [1, 2]) {
+  test(`two members of which ${wrong} advertise a wrong address never become ready, and name the address`, () => {
+    for (const seed of [1, 2, 3]) {
+      const run = cluster({ nodes: 2, seed, node: { usesKubernetes: false } })
+      const members = HOSTS.slice(0, 2).map((host, i) =>
+        run.start(`jackdaw-${i}`, { advertised: i < wrong ? (WRONG[i] as string) : host }),
+      )
+      run.clock.advance(180_000)
+      assert.equal(primarySlots(run), [0, 0])
+      for (const [i, { node }] of members.entries()) {
+        const { ok, reason } = node.ready()
+        assert.not.ok(ok)
+        assert.match(reason, `${WRONG[0]}:7947`)
+        assert.is(reason.includes('no member reaches this one at its advertised address'), i < wrong)
+      }
+      run.close()
+    }
+  })
+}
+
+test('two members serve without a third one that advertises a wrong address', () => {
+  const run = cluster({ nodes: 3, seed: 1, node: { usesKubernetes: false } })
+  const wrong = run.start('jackdaw-0', { advertised: WRONG[0] as string })
+  const healthy = [run.start('jackdaw-1'), run.start('jackdaw-2')] as const
+  run.clock.advance(180_000)
+  assert.equal(
+    [wrong, ...healthy].map(({ node }) => node.ready().ok),
+    [false, true, true],
+  )
+  assert.is(primarySlots(run)[0], 0)
+  assertRoundTrip(run, healthy[0], healthy[1])
+  run.close()
+})
+
+test('a member starts alone once the only other one, which it never reached, has ended', () => {
+  const run = cluster({ nodes: 2, seed: 1, node: { usesKubernetes: false } })
+  run.start('jackdaw-0', { advertised: WRONG[0] as string })
+  run.start('jackdaw-1')
+  run.clock.advance(60_000)
+  run.kill('jackdaw-0')
+  run.untilReady(60_000)
+  run.close()
+})
+
 test('a new member whose streams fail takes no slots from a running cluster', () => {
   const run = cluster({ nodes: 2, seed: 3 })
   run.startAll()

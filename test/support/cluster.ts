@@ -59,6 +59,8 @@ export interface StartOptions {
   readonly wallOffsetMs?: number
   /** Restarts a container in its pod: address and UID stay the same. */
   readonly inPlaceOf?: Instance
+  /** The host that the member gives as its own. Discovery still has the right one. */
+  readonly advertised?: string
 }
 
 /** One process of a member. */
@@ -113,7 +115,7 @@ export class Cluster {
    */
   start(
     name: string,
-    { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf }: StartOptions = {},
+    { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf, advertised }: StartOptions = {},
   ): Instance {
     const number = ++this.#hosts
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
@@ -130,8 +132,8 @@ export class Cluster {
       {
         name,
         clusterId: 'simulated',
-        gossipAddress: `${host}:${GOSSIP_PORT}`,
-        peerAddress: `${host}:${PEER_PORT}`,
+        gossipAddress: `${advertised ?? host}:${GOSSIP_PORT}`,
+        peerAddress: `${advertised ?? host}:${PEER_PORT}`,
         podUid: uid,
         zone: this.#options.zones?.[this.platform.ordinalOf(name)] ?? '',
         replicas: this.#options.replicas ?? 1,
