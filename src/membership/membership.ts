@@ -22,6 +22,13 @@ export interface MemberMeta {
   readonly leaving: boolean
   /** The member does not return (scaled down or removed), so it leaves the ring at once. */
   readonly decommissioned: boolean
+  /** Large packets to some member are lost, but this one exchanges them with a majority. */
+  readonly passesData: boolean
+  /**
+   * The member gets no data through. It calls itself dead and refutes nothing, so that the others
+   * take over its slots. It still probes and responds.
+   */
+  readonly withdrawn: boolean
   /** The version of its routing table. Other members fetch a newer one. */
   readonly tableVersion: number
   readonly protocolMin: number

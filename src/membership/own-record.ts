@@ -80,7 +80,9 @@ export class OwnRecord {
 
   publish(nowMs: number): void {
     this.#publishedMs = nowMs
-    this.#become({ meta: this.#wanted, metaBytes: encodeMeta(this.#wanted), incarnation: this.record.incarnation + 1 })
+    const meta = this.#wanted
+    const state = meta.withdrawn ? 'dead' : 'alive'
+    this.#become({ state, meta, metaBytes: encodeMeta(meta), incarnation: this.record.incarnation + 1 })
   }
 
   #become(change: Partial<MemberRecord>): void {

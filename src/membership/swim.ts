@@ -264,6 +264,11 @@ export class Swim {
     this.#prober.probe(known, true)
   }
 
+  /** Sends up to 65,535 bytes to the gossip port of a member and back, over TCP. */
+  echo(member: Member, bytes: number, done: (hasReturned: boolean) => void): void {
+    this.#exchanger.echo(member, bytes, done)
+  }
+
   /**
    * Tells the others that this member leaves, for at most `timeoutMs`. Then closes and calls
    * `done`. A second call waits for the first one to finish. `close` ends both without calling

@@ -59,6 +59,7 @@ import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts
 import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
 import { GIVE_UP_MS, TOMBSTONE_MS, TRANSFER_CHECK_MS } from './options.ts'
+import { PathCheck } from './path-check.ts'
 import { PeerReachability } from './peer-reachability.ts'
 import { ServiceLabel } from './service-label.ts'
 
@@ -133,6 +134,7 @@ export class Node {
   readonly #calls: Calls
   readonly #relay: Relay
   readonly #reach: PeerReachability
+  readonly #paths: PathCheck
   readonly #serviceLabel: ServiceLabel
   readonly #hybrid: HybridClock
   readonly #clockSync: ClockSync
@@ -190,6 +192,14 @@ export class Node {
       membership: this.#membership,
       calls: this.#calls,
       ownAddress: options.peerAddress,
+    })
+    this.#paths = new PathCheck({
+      clock,
+      logger,
+      membership: this.#membership,
+      reach: this.#reach,
+      size: () => members.view.size,
+      returned: () => this.#replication.onDeclaredDead(),
     })
     this.#serviceLabel = new ServiceLabel({
       clock,
@@ -261,7 +271,7 @@ export class Node {
       membership: this.#membership,
       replication: this.#replication,
       leaving: () => this.#leaving,
-      ready: () => this.#ready && !this.#leaving,
+      ready: () => this.#isReady && !this.#leaving,
       removalOf: (key) =>
         absenceOf(
           this.#store,
@@ -313,14 +323,27 @@ export class Node {
     this.#checkView()
   }
 
-  /** Becomes true with `Replication.hasAssignedCopies`, and stays true until the member stops. */
+  /**
+   * Becomes true with `Replication.hasAssignedCopies`, and stays true until the member stops,
+   * except while it has withdrawn.
+   */
   ready(): { readonly ok: boolean; readonly reason: string } {
-    const unreached = this.#reach.describe()
-    const state = this.#ready ? 'ready' : this.#notReadyReason()
-    return { ok: this.#ready, reason: unreached === '' ? state : `${state}; ${unreached}` }
+    const trouble = this.#paths.describe() || this.#reach.describe()
+    const state = this.#isReady ? 'ready' : this.#notReadyReason()
+    return { ok: this.#isReady, reason: trouble === '' ? state : `${state}; ${trouble}` }
+  }
+
+  get #isReady(): boolean {
+    return this.#ready && !this.#paths.isWithdrawn
+  }
+
+  /** Members that answer probes, and get no data through. */
+  get stalledMembers(): readonly string[] {
+    return this.#paths.stalled
   }
 
   #notReadyReason(): string {
+    if (this.#paths.isWithdrawn) return 'withdrawn from the cluster'
     if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
     const { disagreement } = this.#membership
     if (disagreement !== null) return DISAGREEMENTS[disagreement]
@@ -520,6 +543,8 @@ export class Node {
       zone,
       leaving: false,
       decommissioned: false,
+      passesData: false,
+      withdrawn: false,
       tableVersion: 0,
       protocolMin: PROTOCOL_MIN,
       protocolMax: PROTOCOL_MAX,
@@ -555,6 +580,7 @@ export class Node {
     this.#isAsleep = false
     this.#clockSync.tick()
     this.#reach.check()
+    this.#paths.check()
     if (this.#featureLevel.update()) this.#refreshView()
     if (this.#featureLevel.isUnsupported) this.leave(true)
     else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
@@ -651,6 +677,7 @@ export class Node {
    * it, that its clock has settled, and that its streams reach most members.
    */
   #mayStartFailover(): boolean {
+    if (this.#paths.isWithdrawn) return false
     // A rolling update must stop at this member. It would start a second cache.
     if (!this.#ready && (this.#membership.disagreement !== null || this.#reach.isApart)) return false
     return (

@@ -38,6 +38,8 @@ export const STREAM_FAILURE_MS = 10_000
  * with a wrong address returns sooner, because seeds are contacted every 10 s or less.
  */
 export const UNREACHED_DEAD_MS = 20_000
+/** Pause between two checks of the paths to other members. Higher: a member returns later. */
+export const PATH_CHECK_MS = 5_000
 
 // Service label
 

@@ -204,6 +204,7 @@ export class Server {
       bounds: LATENCY_BOUNDS,
       projection,
       refusals: requests.refusals,
+      stalled: () => node.stalledMembers,
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {
         const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication

@@ -100,7 +100,7 @@ subscribe(STREAM_DIALLED, (message) => {
   if (headers[':path'] === METHODS.request.path && stream.session !== undefined) resetAtEnd(stream.session)
 })
 
-/** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 700. */
+/** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 2,700. */
 const UNTRUSTED_LIMITS: UntrustedLimits = {
   maxConnections: 64,
   maxBytes: 64 * 4096,

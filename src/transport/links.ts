@@ -5,6 +5,9 @@
  * protocol versions. A broken stream is opened again after 50 ms, doubling up to 1 s, with jitter.
  * Incoming streams are accepted after their handshake, also from processes that gossip has not
  * reported yet. When a process ends, its streams are closed.
+ *
+ * Both messages of the handshake are padded to more than one packet. On a path that loses large
+ * packets, a stream then does not open, instead of breaking with the first data again and again.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
@@ -12,6 +15,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
 import {
+  ABOVE_ANY_MTU_BYTES,
   type Address,
   CHANNELS,
   type Channel,
@@ -71,6 +75,9 @@ const MAGIC = Buffer.from('JKDW')
 const Handshake = { Accepted: 0, Refused: 1 } as const
 /** Sent to a rejected peer. It contains nothing about this member, because anybody may connect. */
 type Refusal = 'another cluster' | 'another protocol' | 'another member, or another generation of it' | 'no hello'
+/** A hello may have only a few KiB (grpc.ts). The response also exceeds a jumbo frame. */
+const HELLO_PADDING = Buffer.alloc(2000)
+const WELCOME_PADDING = Buffer.alloc(ABOVE_ANY_MTU_BYTES)
 const FIRST_RETRY_MS = 50
 const MAX_RETRY_MS = 1000
 
@@ -172,7 +179,14 @@ export class Links {
         refusal = 'another member, or another generation of it'
         why = `${self.name} of generation ${self.generation}, not ${to.name} of ${to.generation}`
       } else {
-        stream.send(new ByteWriter(16).raw(MAGIC).u8(Handshake.Accepted).u8(Math.min(max, PROTOCOL_MAX)).toBuffer())
+        stream.send(
+          new ByteWriter(16)
+            .raw(MAGIC)
+            .u8(Handshake.Accepted)
+            .u8(Math.min(max, PROTOCOL_MAX))
+            .raw(WELCOME_PADDING)
+            .toBuffer(),
+        )
         return from
       }
     } catch (error) {
@@ -265,6 +279,7 @@ class PeerLinks {
         .u48(self.generation)
         .text(this.peer.name)
         .u48(this.peer.generation)
+        .raw(HELLO_PADDING)
         .toBuffer(),
     )
   }

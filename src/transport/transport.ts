@@ -16,6 +16,9 @@ import type { Done } from '../model/errors.ts'
  */
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 
+/** A message of this size needs a packet of full size, even with jumbo frames. */
+export const ABOVE_ANY_MTU_BYTES = 10_000
+
 /** `host:port`. An IPv6 host is in brackets. */
 export type Address = string
 

@@ -151,6 +151,8 @@ export function meta(uid: string, host: string = 'host'): MemberMeta {
     zone: 'zone-a',
     leaving: false,
     decommissioned: false,
+    passesData: false,
+    withdrawn: false,
     tableVersion: 0,
     protocolMin: 1,
     protocolMax: 1,

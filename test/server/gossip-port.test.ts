@@ -43,6 +43,8 @@ async function observe(
     zone: '',
     leaving: false,
     decommissioned: false,
+    passesData: false,
+    withdrawn: false,
     tableVersion: 0,
     protocolMin: 1,
     protocolMax: 1,

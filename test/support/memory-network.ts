@@ -35,6 +35,8 @@ export type Arriving = 'packet' | 'exchange' | 'message'
 /** How long a stream survives a cut: keepalive is sent every 1.5 s with a timeout of 1.5 s. */
 const STREAM_BREAKS_AFTER_MS = 3_000
 const RETRY_MS = 50
+/** The longest message that passes a path with a wrong MTU. */
+const SMALL_BYTES = 1400
 
 export class MemoryNetwork {
   readonly #clock: FakeClock
@@ -49,6 +51,8 @@ export class MemoryNetwork {
   readonly #closed = new Set<string>()
   /** Pairs `from>to` whose new connections are refused. Packets and open streams pass. */
   readonly #refused = new Set<string>()
+  /** Pairs `from>to` that lose large messages. */
+  readonly #narrow = new Set<string>()
   /** Cuts reset streams and refuse connections at once. */
   rejects = false
   readonly #streams = new Set<Wire>()
@@ -88,6 +92,17 @@ export class MemoryNetwork {
     this.#cuts.clear()
     this.#blocked.clear()
     this.#refused.clear()
+    this.#narrow.clear()
+  }
+
+  /** As with a wrong MTU: a large message is lost, and its stream stalls until it breaks. */
+  loseLarge(from: string, to: string): void {
+    this.#narrow.add(`${from}>${to}`)
+  }
+
+  /** @internal */
+  loses(from: string, to: string, message: Buffer): boolean {
+    return message.length > SMALL_BYTES && this.#narrow.has(`${from}>${to}`)
   }
 
   /** Refuses new connections from one host to another, like a firewall. */
@@ -253,6 +268,7 @@ export class MemoryHost {
           this.clock.after(this.#network.delay() + this.#network.delay(), () => finish(new RefusedError(), null))
           return
         }
+        if (this.#network.loses(this.name, hostOf(to), message)) return
         this.#network.deliver(this.name, hostOf(to), (host) => {
           const handle = host.#exchangers.get(to)
           if (handle === undefined) {
@@ -261,6 +277,7 @@ export class MemoryHost {
           }
           this.#network.tap?.('exchange', this.name, host.name, message)
           handle(Buffer.from(message), address, (answer) => {
+            if (this.#network.loses(host.name, this.name, answer)) return
             this.#network.deliver(host.name, this.name, (self) => {
               if (self !== this) return
               this.#network.tap?.('exchange', host.name, this.name, answer)
@@ -396,7 +413,9 @@ class Wire {
       this.#clock.after(RETRY_MS, () => this.#drain(direction))
       return
     }
-    for (const message of queue.splice(0)) {
+    const lost = queue.findIndex((message) => this.#network.loses(from.name, to.name, message))
+    if (lost >= 0) this.#clock.after(STREAM_BREAKS_AFTER_MS, () => this.break('keepalive'))
+    for (const message of queue.splice(0, lost >= 0 ? lost : queue.length)) {
       const at = Math.max(this.#arrival[direction], this.#clock.now() + this.#network.delay())
       this.#arrival[direction] = at
       this.#clock.after(at - this.#clock.now(), () => {

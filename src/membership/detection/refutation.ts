@@ -54,7 +54,7 @@ export class Refutation {
       if (update.meta.uid === meta.uid) this.onReplaced()
       return
     }
-    if (update.state === 'alive' && update.incarnation <= incarnation) return
+    if (meta.withdrawn || (update.state === 'alive' && update.incarnation <= incarnation)) return
     if (update.incarnation < incarnation) {
       this.#spreadAgain()
     } else {

@@ -1,5 +1,5 @@
 /**
- * Exchanger: push/pull and pings over TCP.
+ * Exchanger: push/pull, pings and echoes over TCP.
  *
  * In a push/pull, both sides send all their records. The response is sent after merging, because
  * two members with different records would not agree otherwise. Exchanges of an unknown type, which
@@ -14,6 +14,7 @@
  */
 import { type Address, RefusedError } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
+import type { Member } from '../membership.ts'
 import { EXCHANGE_TIMEOUT_MS, PING_ATTEMPTS, PING_RETRY_MS } from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
 import { type Destination, isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
@@ -53,6 +54,8 @@ export class Exchanger {
           respond(codec.encodeExchange(this.#state(isReceiver ? list.all() : [])))
         } else if (asked?.type === 'ping') {
           respond(codec.encodeExchange(this.#responseTo(asked.target, asked.sequence)))
+        } else if (asked?.type === 'echo' && isSameMember(asked.target, own.record)) {
+          respond(codec.encodeExchange(asked))
         }
       })
     })
@@ -68,6 +71,12 @@ export class Exchanger {
       if (response?.type === 'push-pull') this.#mergeFrom(to, response)
       done(response?.type === 'push-pull' ? response.source.name : undefined, error instanceof RefusedError)
     })
+  }
+
+  /** Sends `bytes` to a member and back. `done` gets whether they have returned in time. */
+  echo(target: Member, bytes: number, done: (hasReturned: boolean) => void): void {
+    const echo: ExchangeMessage = { type: 'echo', target, padding: Buffer.alloc(bytes) }
+    this.#exchange(target.address, echo, EXCHANGE_TIMEOUT_MS, (response) => done(response?.type === 'echo'))
   }
 
   /** Asks for the protocol versions at an address. A response with other versions is refused. */

@@ -51,8 +51,9 @@ export type Ping = Message<'ping'>
 export type PingRequest = Message<'ping-request'>
 export type Nack = Message<'nack'>
 export type PushPull = Message<'push-pull'>
+export type Echo = Message<'echo'>
 export type GossipMessage = Ping | PingRequest | Ack | Nack | Message<'member'>
-export type ExchangeMessage = PushPull | Ping | Ack
+export type ExchangeMessage = PushPull | Ping | Ack | Echo
 
 export type DecodeFailure = 'malformed' | 'foreign' | 'misdirected' | 'sharding' | 'protocol'
 export type Decoded<T> =
@@ -104,7 +105,7 @@ function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
 const recordCount = checked(u32, 'the number of members', (count) => count <= MAX_PUSH_PULL_MEMBERS)
 
 /** The number of each type of message on the wire. */
-const MessageType = { ping: 1, 'ping-request': 2, ack: 3, nack: 4, member: 5, 'push-pull': 6 } as const
+const MessageType = { ping: 1, 'ping-request': 2, ack: 3, nack: 4, member: 5, 'push-pull': 6, echo: 7 } as const
 type MessageType = keyof typeof MessageType
 
 const TYPE_BY_NUMBER = new Map<number, MessageType>(
@@ -121,6 +122,8 @@ const BODIES = {
   member: struct({ record: recordIn(rest) }),
   /** Only the member `receiver` merges the records. Empty: any member does. */
   'push-pull': struct({ source: identity, receiver: text, records: list(recordCount, recordIn(shortBlock)) }),
+  /** The process `target` sends it back unchanged. */
+  echo: struct({ target: identity, padding: shortBlock }),
 } satisfies Record<MessageType, unknown>
 
 export class Codec {
@@ -146,7 +149,7 @@ export class Codec {
       const messages: GossipMessage[] = []
       for (let count = reader.u8(); count > 0; count--) {
         const message = decodeBody(reader.u8(), shortBlock.read(reader))
-        if (message !== null && message.type !== 'push-pull') messages.push(message)
+        if (message !== null && message.type !== 'push-pull' && message.type !== 'echo') messages.push(message)
       }
       return messages
     })
@@ -170,7 +173,7 @@ export class Codec {
     return this.#decode(message, (reader) => {
       if (message.length > MAX_EXCHANGE_BYTES) throw new MalformedError('the message is over the limit')
       const decoded = decodeBody(reader.u8(), reader.block())
-      return decoded?.type === 'push-pull' || decoded?.type === 'ping' || decoded?.type === 'ack' ? decoded : null
+      return decoded?.type === 'ping-request' || decoded?.type === 'nack' || decoded?.type === 'member' ? null : decoded
     })
   }
 

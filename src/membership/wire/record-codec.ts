@@ -19,6 +19,8 @@ const STATES: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 const FLAG_CONFIRMED_GONE = 1
 const FLAG_LEAVING = 1
 const FLAG_DECOMMISSIONED = 2
+const FLAG_PASSES_DATA = 4
+const FLAG_WITHDRAWN = 8
 
 export const name = checked(text, 'a name', (value) => value !== '' && Buffer.byteLength(value) <= MAX_NAME_BYTES)
 export const ordinal = checked(u48, 'a generation or incarnation', (value) => value < MAX_ORDINAL)
@@ -65,7 +67,11 @@ const RECORD = struct<Omit<MemberRecord, 'meta'>>({
 export function encodeMeta(meta: MemberMeta): Buffer {
   const bytes = encode(META, {
     ...meta,
-    flags: (meta.leaving ? FLAG_LEAVING : 0) | (meta.decommissioned ? FLAG_DECOMMISSIONED : 0),
+    flags:
+      (meta.leaving ? FLAG_LEAVING : 0) |
+      (meta.decommissioned ? FLAG_DECOMMISSIONED : 0) |
+      (meta.passesData ? FLAG_PASSES_DATA : 0) |
+      (meta.withdrawn ? FLAG_WITHDRAWN : 0),
   })
   if (bytes.length > MAX_META_BYTES)
     throw new RangeError(`a meta of ${bytes.length} bytes is over the limit of ${MAX_META_BYTES}`)
@@ -82,6 +88,12 @@ export function decodeRecord(bytes: Buffer): MemberRecord {
   const { flags, ...meta } = decode(META, record.metaBytes)
   return {
     ...record,
-    meta: { ...meta, leaving: (flags & FLAG_LEAVING) !== 0, decommissioned: (flags & FLAG_DECOMMISSIONED) !== 0 },
+    meta: {
+      ...meta,
+      leaving: (flags & FLAG_LEAVING) !== 0,
+      decommissioned: (flags & FLAG_DECOMMISSIONED) !== 0,
+      passesData: (flags & FLAG_PASSES_DATA) !== 0,
+      withdrawn: (flags & FLAG_WITHDRAWN) !== 0,
+    },
   }
 }

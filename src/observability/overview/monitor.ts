@@ -50,6 +50,8 @@ export interface MonitorParts {
   readonly counters: () => Counters
   readonly slots: () => SlotCounters
   readonly projection: () => MissProjection
+  /** Members that answer probes, and get no data through. */
+  readonly stalled: () => readonly string[]
   readonly refusals: Pick<RefusalLog, 'unexpected'>
 }
 
@@ -133,6 +135,7 @@ export class Monitor {
       copies: this.#copies.running(this.#parts.clock.now()),
       refused: this.#parts.refusals.unexpected,
       projection: this.#parts.projection(),
+      stalled: this.#parts.stalled(),
     }
   }
 

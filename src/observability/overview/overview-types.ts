@@ -20,6 +20,8 @@ export interface MemberFigures {
   readonly copies: readonly RunningCopy[]
   readonly refused: number
   readonly projection: MissProjection
+  /** Members that answer its probes, and get no data through. */
+  readonly stalled: readonly string[]
 }
 
 /** `unknown`: the member did not respond within a second. */

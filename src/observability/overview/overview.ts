@@ -42,13 +42,16 @@ export function overviewOf(input: OverviewInput): Overview {
     return state === 'down' || own === undefined ? [] : { name, ...own }
   })
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
+  // The figures of a member that does not respond are old.
+  const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
+  const stalled = [...new Set(responding.flatMap(({ name }) => figures.get(name)?.stalled ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>
     owner !== null && !copies.some(({ complete }) => complete)
   return {
     seenBy: report.seenBy,
     respPort,
     nowMs,
-    verdict: verdictOf({ members, slots, copies, replicas }),
+    verdict: verdictOf({ members, slots, copies, replicas, stalled }),
     members,
     slots,
     uncopied: ranges

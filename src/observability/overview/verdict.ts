@@ -12,13 +12,15 @@ export interface VerdictInput {
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
+  /** Members that answer probes, and get no data through. */
+  readonly stalled: readonly string[]
 }
 
 const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
 
 type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
 
-export function verdictOf({ members, slots, copies, replicas }: VerdictInput): Verdict {
+export function verdictOf({ members, slots, copies, replicas, stalled }: VerdictInput): Verdict {
   const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
   const live = members.filter(({ state }) => state !== 'down')
   const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
@@ -28,8 +30,9 @@ export function verdictOf({ members, slots, copies, replicas }: VerdictInput): V
   const hasReplicas = replicas > 0 && members.length > 1 && unserved < total
   const bare = hasReplicas ? slots.filter((group) => group.primary !== null && group.replicas.length === 0) : []
   const uncopied = sum(bare)
+  const facts = { total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }
   return {
-    ...summaryOf({ total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }),
+    ...(stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts)),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
       check(
@@ -62,6 +65,15 @@ interface Facts {
   readonly live: readonly ShownMember[]
   readonly hasReplicas: boolean
   readonly copies: readonly ShownCopy[]
+}
+
+function stalledSummary(stalled: readonly string[]): Summary {
+  return {
+    level: 'bad',
+    title: `No data gets through to ${listOf(stalled)}.`,
+    text: 'Probes are answered, but large packets are lost. Probably the MTU of the network is wrong.',
+    update: { mayStart: false, title: 'Do not start', reason: 'the network loses large packets' },
+  }
 }
 
 function summaryOf(facts: Facts): Summary {

@@ -31,6 +31,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     bounds: BOUNDS,
     refusals: { unexpected: 2 },
     projection: () => node.store.projection(node.cache.nowMs),
+    stalled: () => node.stalledMembers,
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
@@ -171,5 +172,30 @@ test('the wait before a copy begins does not count for its speed', () => {
 function textsOf({ events }: Overview): string {
   return events.map(({ text }) => text).join('\n')
 }
+
+test('the verdict names a member that gets no data through, until it is back', () => {
+  const members = cluster({ nodes: 3, seed: 6 })
+  members.startAll()
+  members.untilReady()
+  const [monitor] = [...members.instances.keys()].map((name) => monitorOf(members, name))
+  const titleAfter = (ms: number): string => {
+    let title = ''
+    members.clock.advance(ms)
+    monitor?.overview(0, ({ verdict }) => {
+      title = verdict.title
+    })
+    members.runUntil(() => title !== '', 3000, 'the overview')
+    return title
+  }
+  const broken = members.instance('jackdaw-2').host
+  for (const name of ['jackdaw-0', 'jackdaw-1']) {
+    members.network.loseLarge(members.instance(name).host, broken)
+    members.network.reset(members.instance(name).host, broken)
+  }
+  assert.is(titleAfter(60_000), 'No data gets through to jackdaw-2.')
+  members.network.joinAll()
+  assert.is(titleAfter(30_000), 'Every key is served and has a replica.')
+  members.close()
+})
 
 test.run()

@@ -23,6 +23,7 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     slots: BOTH,
     copies: [],
     replicas: 1,
+    stalled: [],
     ...input,
   })
   return [level, title, update.mayStart, update.title]
@@ -63,12 +64,18 @@ test('slots without a primary are worse than everything else', () => {
 
 test('the number of keys at risk is that of the member with the most keys without a replica', () => {
   const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 2048), group('b', 6144, 'a')]
-  const { text } = verdictOf({ members: [member('a'), member('b')], slots, copies: [], replicas: 1 })
+  const { text } = verdictOf({ members: [member('a'), member('b')], slots, copies: [], replicas: 1, stalled: [] })
   assert.match(text, 'up to 500 keys are lost')
 })
 
 test('a member that is silent or stopping is not described as one that starts', () => {
-  const silent = verdictOf({ members: [member('a'), member('b', 'unknown')], slots: BOTH, copies: [], replicas: 1 })
+  const silent = verdictOf({
+    members: [member('a'), member('b', 'unknown')],
+    slots: BOTH,
+    copies: [],
+    replicas: 1,
+    stalled: [],
+  })
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
   assert.equal(summary({ members: [member('a'), member('b', 'leaving')] }), ['warn', 'b is stopping.', false, 'Wait'])
@@ -81,6 +88,7 @@ test('with replicas=0, no verdict claims a replica', () => {
       slots: [group('a', 16_384)],
       copies: [],
       replicas: 0,
+      stalled: [],
     })
     assert.not.match(title + text, 'has a replica', state)
   }
@@ -95,6 +103,13 @@ test('without replicas, a rolling update needs a second member that takes the ke
     true,
     'May start now',
   ])
+})
+
+test('a member that gets no data through is named, also after it is taken for dead', () => {
+  for (const state of ['ready', 'unknown', 'down'] as const) {
+    const members = [member('a'), member('b', state)]
+    assert.equal(summary({ members, stalled: ['b'] }), ['bad', 'No data gets through to b.', false, 'Do not start'])
+  }
 })
 
 test.run()

@@ -1,0 +1,134 @@
+/**
+ * Path check: finds members that answer probes but get no data through, as with a wrong MTU.
+ *
+ * It runs only while streams to a live member fail. A member is **stalled** if a large echo is lost
+ * and a small one returns, in two rounds in a row. After the first such round, all members are
+ * checked. A member that exchanges large echoes with a majority, itself included, publishes that.
+ *
+ * A member that does not, while a majority publishes it, withdraws: the others take it for dead and
+ * take over its slots. It cannot transfer them. It returns when its echoes do. If large packets are
+ * lost between all members, nobody withdraws, because no other member would do better.
+ */
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Member, Swim } from '../membership/index.ts'
+import { ABOVE_ANY_MTU_BYTES } from '../transport/transport.ts'
+import { PATH_CHECK_MS } from './options.ts'
+import type { PeerReachability } from './peer-reachability.ts'
+
+export interface PathCheckParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly membership: Pick<Swim, 'self' | 'members' | 'echo' | 'updateMeta'>
+  readonly reach: Pick<PeerReachability, 'unreached'>
+  /** The number of members that may be running, with this one. */
+  readonly size: () => number
+  /** This member returns after it had withdrawn. Its slots may have other owners. */
+  readonly returned: () => void
+}
+
+/** Which echoes have returned. */
+type Passing = 'all' | 'small' | 'none'
+
+const CAUSE = 'large packets are lost, probably because of a wrong MTU'
+
+export class PathCheck {
+  readonly #parts: PathCheckParts
+  /** The members from which only the small echo returned in the last round. */
+  #suspected: readonly string[] = []
+  /** Those for which this was also true in the round before. */
+  #stalled: readonly string[] = []
+  /** In ms of the clock. Infinite during a round. */
+  #nextRoundMs = 0
+
+  constructor(parts: PathCheckParts) {
+    this.#parts = parts
+  }
+
+  get isWithdrawn(): boolean {
+    return this.#parts.membership.self().meta.withdrawn
+  }
+
+  /** The members with which this one exchanges no data, including those that have withdrawn. */
+  get stalled(): string[] {
+    const withdrawn = this.#parts.membership.members().filter(({ state, meta }) => meta.withdrawn && state !== 'left')
+    return [...new Set([...this.#stalled, ...withdrawn.map(({ name }) => name)])].sort()
+  }
+
+  /** A description with the stalled members. Empty if there are none. */
+  describe(): string {
+    const { stalled } = this
+    return stalled.length === 0
+      ? ''
+      : `probes are answered, but no data gets through to ${stalled.join(', ')}: ${CAUSE}`
+  }
+
+  /** Must be called at every tick. */
+  check(): void {
+    const { clock, reach } = this.#parts
+    if (this.#stalled.length > 0) this.#considerWithdrawal()
+    if (clock.now() < this.#nextRoundMs) return
+    if (this.#suspected.length > 0) this.#round(this.#alive())
+    else {
+      const { unreached } = reach
+      if (unreached.length > 0) this.#round(this.#alive().filter(({ name }) => unreached.includes(name)))
+    }
+  }
+
+  #round(members: readonly Member[]): void {
+    const results = new Map<Member, Passing>()
+    this.#nextRoundMs = Number.POSITIVE_INFINITY
+    if (members.length === 0) this.#conclude(results)
+    for (const member of members) {
+      this.#test(member, (passing) => {
+        if (results.set(member, passing).size === members.length) this.#conclude(results)
+      })
+    }
+  }
+
+  #test(member: Member, done: (passing: Passing) => void): void {
+    const { membership } = this.#parts
+    membership.echo(member, ABOVE_ANY_MTU_BYTES, (hasLargeReturned) => {
+      if (hasLargeReturned) done('all')
+      else membership.echo(member, 0, (hasSmallReturned) => done(hasSmallReturned ? 'small' : 'none'))
+    })
+  }
+
+  #conclude(results: ReadonlyMap<Member, Passing>): void {
+    const { clock, logger, membership, returned } = this.#parts
+    const those = (wanted: Passing): Member[] => [...results.keys()].filter((member) => results.get(member) === wanted)
+    const suspected = those('small')
+    const stalled = suspected.filter(({ name }) => this.#suspected.includes(name))
+    for (const { name, address } of stalled.filter(({ name }) => !this.#stalled.includes(name)))
+      logger.warn({ peer: name, address }, `a member answers probes, but no data gets through: ${CAUSE}`)
+    this.#suspected = suspected.map(({ name }) => name)
+    this.#stalled = stalled.map(({ name }) => name)
+    this.#nextRoundMs = clock.now() + (suspected.length > stalled.length ? 0 : PATH_CHECK_MS)
+    const passesData = stalled.length > 0 && this.#isMajority(those('all').length + 1)
+    const returns = this.isWithdrawn && (passesData || suspected.length === 0)
+    if (returns) {
+      logger.info({}, 'returning to the cluster: large packets are no longer lost')
+      returned()
+    }
+    membership.updateMeta({ passesData, withdrawn: this.isWithdrawn && !returns })
+  }
+
+  #considerWithdrawal(): void {
+    const { logger, membership } = this.#parts
+    const { passesData, withdrawn } = membership.self().meta
+    if (passesData || withdrawn || !this.#isMajority(this.#alive().filter(({ meta }) => meta.passesData).length)) return
+    logger.error(
+      { stalled: this.#stalled },
+      `giving up all slots, because a majority works without this member: ${CAUSE}`,
+    )
+    membership.updateMeta({ withdrawn: true })
+  }
+
+  #isMajority(members: number): boolean {
+    return 2 * members > this.#parts.size()
+  }
+
+  #alive(): Member[] {
+    return this.#parts.membership.members().filter(({ state }) => state === 'alive')
+  }
+}
