@@ -38,7 +38,7 @@ async function optionsOrExit(): Promise<ProcessOptions> {
   }
 }
 
-async function run({ options, advice, otlpProtocol }: ProcessOptions): Promise<void> {
+async function run({ options, container, advice, otlpProtocol }: ProcessOptions): Promise<void> {
   const { logger, lostLines } = openLog(options.logLevel, options.name)
   const clock = new SystemClock()
   let server: Server | null = null
@@ -81,6 +81,7 @@ async function run({ options, advice, otlpProtocol }: ProcessOptions): Promise<v
     version: packageJson.version,
     lostLogLines: lostLines,
     otlpProtocol,
+    container,
     replaced,
     scaledUpAgain: () => {
       logger.info({}, 'scaled up again while stopping: restarting')

@@ -1,7 +1,7 @@
 # The alerts of templates/prometheusrule.yaml. The template replaces `<selector>` by the labels of
-# this release's pods, `<wanted>` by the expected number of pods, and `<memoryLimitBytes>` by the
-# memory limit of a pod. Each alert has a page in docs/operating/runbooks: `JackdawMemberMissing`
-# has member-missing.md. `npm run tables` writes the list of alerts in docs/operating/alerts.md.
+# this release's pods, and `<wanted>` by the expected number of pods. Each alert has a page in
+# docs/operating/runbooks: `JackdawMemberMissing` has member-missing.md. `npm run tables` writes the
+# list of alerts in docs/operating/alerts.md.
 - alert: JackdawAbsent
   expr: absent(jackdaw_build_info{<selector>})
   for: 5m
@@ -103,12 +103,19 @@
     summary: A member refuses connections.
     description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients allows. It refuses {{ $value | humanize }} connections a second."
 - alert: JackdawMemoryNearLimit
-  expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * <memoryLimitBytes>
+  expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
   for: 10m
   labels: { severity: warning }
   annotations:
     summary: A pod is close to its memory limit.
     description: "{{ $labels.pod }} uses {{ $value | humanize1024 }}B. At the limit, the kernel kills the process. Writes that are not replicated yet are then lost."
+- alert: JackdawStoreTooLarge
+  expr: max by (pod) (jackdaw_memory_limit_bytes{<selector>} - jackdaw_memory_target_bytes{<selector>}) > 0
+  for: 5m
+  labels: { severity: warning }
+  annotations:
+    summary: A store cannot shrink to the lower memory limit of its pod.
+    description: "The store of {{ $labels.pod }} is {{ $value | humanize1024 }}B too large, and its entries may not be evicted. Writes are refused."
 - alert: JackdawEvictionStorm
   expr: >-
     sum by (pod) (rate(jackdaw_evictions_total{<selector>}[10m])) * 3600

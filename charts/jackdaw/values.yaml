@@ -32,6 +32,7 @@ zoneLabel: ""
 
 # -- Memory for entries in each pod, such as `256MiB` or a number of bytes. Keep it at least 200 MiB
 # below the memory limit. Empty: 85 % of the memory limit less 280 MiB.
+# Only then does the store follow a pod that is resized in place.
 maxMemoryBytes: ""
 
 # -- Lowest level that is logged: debug, info, warn, error or silent.

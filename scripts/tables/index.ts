@@ -9,7 +9,12 @@ import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/mod
 import { Metrics } from '../../src/observability/index.ts'
 import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
-import { describeProcess, registerMissMetrics, registerNodeMetrics } from '../../src/server/metrics/node.ts'
+import {
+  describeProcess,
+  registerMissMetrics,
+  registerNodeMetrics,
+  registerSizeMetrics,
+} from '../../src/server/metrics/node.ts'
 import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
 import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
 import { alerts } from './alerts.ts'
@@ -103,6 +108,7 @@ function metrics(): string {
   }
   describeProcess(described, nothing)
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing, nothing)

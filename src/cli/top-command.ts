@@ -110,7 +110,8 @@ function tablesOf(report: TopReport): string[] {
 function adviceTable(advice: TopReport['advice']): string {
   if (advice === null) return ''
   const rows = advice.sizes.map(({ factor, missRatio }) => [`${factor} times`, tenths(missRatio)])
-  return `${table([['MEMORY', 'MISSES'], ['now', tenths(advice.missRatio)], ...rows])}${advice.text}\n`
+  const command = advice.command === null ? '' : `  ${advice.command}\n`
+  return `${table([['MEMORY', 'MISSES'], ['now', tenths(advice.missRatio)], ...rows])}${advice.text}\n${command}`
 }
 
 function section<Row>(head: readonly string[], rows: readonly Row[], cells: (row: Row) => readonly string[]): string {

@@ -2,9 +2,9 @@
  * The public interface of the configuration. Only this folder reads the environment of the process.
  */
 
-import { type Machine, readMachine } from './machine.ts'
+import { type Machine, readContainerLimit, readMachine } from './machine.ts'
 import { EVERY_ADDRESS, type Options } from './option-table.ts'
-import { isGiven, readOptions } from './options.ts'
+import { defaultStoreBytes, isGiven, readOptions } from './options.ts'
 import { type OtlpProtocol, readOtlpProtocol } from './otlp.ts'
 import { routedAddress } from './route.ts'
 import { configWarnings } from './warnings.ts'
@@ -15,8 +15,19 @@ export { helpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'
 
+/** The memory limit of the container, and what follows from it. */
+export interface ContainerMemory {
+  /** `maxMemoryBytes` was given, so it does not depend on the limit. */
+  readonly isStoreFixed: boolean
+  /** Returns the present limit in bytes, or `null` if there is none or it cannot be read. */
+  readLimit(): number | null
+  /** Returns the default of `maxMemoryBytes` for a limit. */
+  storeBytesFor(limitBytes: number): number
+}
+
 export interface ProcessOptions {
   readonly options: Options
+  readonly container: ContainerMemory
   /** Warnings for the log. */
   readonly advice: readonly string[]
   readonly otlpProtocol: OtlpProtocol | null
@@ -28,7 +39,12 @@ export async function processOptions(): Promise<ProcessOptions> {
   const argv = process.argv.slice(2)
   const machine = await withRoute(readMachine(), argv)
   const options = readOptions(argv, env, machine)
-  return { options, advice: configWarnings(options, machine, env), otlpProtocol: readOtlpProtocol(env) }
+  const container: ContainerMemory = {
+    isStoreFixed: isGiven('maxMemoryBytes', argv, env),
+    readLimit: readContainerLimit,
+    storeBytesFor: (memoryLimitBytes) => defaultStoreBytes(options, { ...machine, memoryLimitBytes }),
+  }
+  return { options, container, advice: configWarnings(options, machine, env), otlpProtocol: readOtlpProtocol(env) }
 }
 
 /** Puts the address that leads to the other members first, if `advertiseHost` must be guessed. */

@@ -39,6 +39,11 @@ export function readMachine(): Machine {
   }
 }
 
+/** The present limit, which can differ from that at the start. */
+export function readContainerLimit(): number | null {
+  return readMemoryLimit(readOrNull)
+}
+
 function readOrNull(path: string): string | null {
   try {
     return readFileSync(path, 'utf8')

@@ -413,7 +413,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: (_, { memoryLimitBytes: limit }) =>
       limit === null ? GIB : Math.floor(Math.max(MIB, limit * LEAST_STORE_SHARE, limit * STORE_SHARE - MARGIN_BYTES)),
     fallbackText: '85 % of the container limit less 280MiB, at least 25 %; without a limit 1GiB',
-    doc: 'Memory for entries, including their indexes.',
+    doc: 'Memory for entries, including their indexes. Unless it is set, it follows a change of the container limit without a restart.',
     higher: 'more entries fit; too close to the container limit, the kernel kills the process',
     lower: 'eviction starts earlier',
   },

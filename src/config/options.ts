@@ -81,6 +81,11 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   return options
 }
 
+/** Returns the default of `maxMemoryBytes` for a machine. */
+export function defaultStoreBytes(options: Options, machine: Machine): number {
+  return Number(fallbackOf('maxMemoryBytes', OPTION_TABLE.maxMemoryBytes, options, machine))
+}
+
 /** Whether a flag or a variable sets the option. */
 export function isGiven(name: keyof Options, argv: readonly string[], env: Environment): boolean {
   return readFlags(argv).has(name) || variableOf(name, env) !== undefined

@@ -109,7 +109,7 @@ function Forwarded({ share, crossZoneShare, hint }: Forwarding): JSX.Element {
   )
 }
 
-function MoreMemory({ missRatio, sizes, text }: NonNullable<Overview['advice']>): JSX.Element {
+function MoreMemory({ missRatio, sizes, text, command }: NonNullable<Overview['advice']>): JSX.Element {
   return (
     <Panel title="More memory" note="estimate">
       <div class="pad">
@@ -123,6 +123,7 @@ function MoreMemory({ missRatio, sizes, text }: NonNullable<Overview['advice']>)
             </span>
           ))}
         </p>
+        {command !== null && <pre>{command}</pre>}
       </div>
     </Panel>
   )

@@ -24,6 +24,8 @@ export interface Candidate {
   /** Only if the label `primary` is configured: the pod lacks it, and the pod is not ready. */
   readonly lacksPrimaryLabel?: true
   readonly isUnready?: true
+  /** The limit in the spec of the pod. Only for the pod of this process. */
+  readonly memoryLimitBytes?: number
 }
 
 export interface DiscoverySnapshot {

@@ -22,6 +22,7 @@ import { isIP } from 'node:net'
 import { formatAddress } from '../lib/address.ts'
 import type { Address } from '../transport/transport.ts'
 import type { Candidate, DiscoverySnapshot } from './discovery.ts'
+import { memoryLimitOf } from './memory-limit.ts'
 
 /** Limit for the number of replicas, because the names are listed. */
 const MAX_REPLICAS = 4096
@@ -72,6 +73,7 @@ interface PodObject {
     readonly deletionTimestamp?: unknown
     readonly ownerReferences?: readonly { readonly kind?: unknown; readonly name?: unknown }[]
   }
+  readonly spec?: { readonly containers?: unknown }
   readonly status?: {
     readonly phase?: unknown
     readonly podIP?: unknown
@@ -191,13 +193,14 @@ export class StatefulSetPods {
 
   /** `null` for other pods and invalid objects. */
   #read(object: unknown): Pod | null {
-    const { metadata, status } = (object ?? {}) as PodObject
+    const { metadata, spec, status } = (object ?? {}) as PodObject
     const name = metadata?.name
     const uid = readUid(object)
     if (typeof name !== 'string' || name === '' || uid === null) return null
     if (this.#pods.get(name)?.uid !== uid && !this.#owns(metadata?.ownerReferences)) return null
     const finished = status?.phase === 'Succeeded' || status?.phase === 'Failed'
     const lacks = (label: string | undefined): boolean => label !== undefined && metadata?.labels?.[label] !== 'true'
+    const memoryLimitBytes = uid === this.#selfUid ? memoryLimitOf(spec?.containers) : null
     return {
       name,
       // Another pod may have the address of a finished one.
@@ -208,6 +211,7 @@ export class StatefulSetPods {
       ...(lacks(this.#serviceLabel) ? { lacksLabel: true } : {}),
       ...(lacks(this.#primaryLabel) ? { lacksPrimaryLabel: true } : {}),
       ...(this.#primaryLabel !== undefined && !isReady(status?.conditions) ? { isUnready: true } : {}),
+      ...(memoryLimitBytes === null ? {} : { memoryLimitBytes }),
     }
   }
 
@@ -254,7 +258,8 @@ function isSame(a: Candidate, b: Candidate): boolean {
     a.stopping === b.stopping &&
     a.lacksLabel === b.lacksLabel &&
     a.lacksPrimaryLabel === b.lacksPrimaryLabel &&
-    a.isUnready === b.isUnready
+    a.isUnready === b.isUnready &&
+    a.memoryLimitBytes === b.memoryLimitBytes
   )
 }
 

@@ -123,6 +123,8 @@ export interface NodeStats {
 
 export class Node {
   readonly cache: Cache
+  /** The memory limit in the spec of this pod. `null` if it is unknown, or there is none. */
+  podLimitBytes: number | null = null
   readonly #options: NodeOptions
   readonly #parts: NodeParts
   readonly #clock: Clock
@@ -624,6 +626,7 @@ export class Node {
     this.#seed()
     const { name, podUid, usesKubernetes } = this.#options
     const own = snapshot.candidates.find((candidate) => candidate.name === name && candidate.uid === podUid)
+    this.podLimitBytes = own?.memoryLimitBytes ?? null
     if (snapshot.isLoaded && usesKubernetes && own !== undefined)
       this.#handleOwnPod(own.stopping, snapshot.wanted.includes(name))
     this.#viewSoon()

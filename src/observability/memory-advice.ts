@@ -8,16 +8,26 @@ const MIN_READS = 1000
 const MIN_GAIN_OF_MISSES = 0.05
 const MIN_GAIN_OF_READS = 0.001
 
+interface Size {
+  readonly factor: number
+  readonly missRatio: number
+}
+
 /** Miss ratios are 0 to 1. */
 export interface MemoryAdvice {
   readonly missRatio: number
   /** With `factor` times the memory in each member. Larger sizes are added as they become known. */
-  readonly sizes: readonly { readonly factor: number; readonly missRatio: number }[]
+  readonly sizes: readonly Size[]
   readonly text: string
+  /** The shell command that provides the memory of `text`. `null` if more would not help. */
+  readonly command: string | null
 }
 
+/** Returns the command that gives each member `factor` times its memory. */
+export type ResizeCommand = (factor: number) => string
+
 /** Takes the projection of each member. Returns `null` while too little is known. */
-export function memoryAdviceOf(members: readonly MissProjection[]): MemoryAdvice | null {
+export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: ResizeCommand): MemoryAdvice | null {
   if (members.reduce((sum, { reads }) => sum + reads, 0) < MIN_READS) return null
   // The windows of the members differ in length.
   const rate = (count: (member: MissProjection) => number): number =>
@@ -30,16 +40,22 @@ export function memoryAdviceOf(members: readonly MissProjection[]): MemoryAdvice
   )
   if (sizes.length === 0) return null
   const missRatio = ratio(({ misses }) => misses)
-  return { missRatio, sizes, text: textOf(missRatio, sizes) }
+  const advised = advisedSize(missRatio, sizes)
+  const command = advised === undefined ? null : (commandFor?.(advised.factor) ?? null)
+  return { missRatio, sizes, text: textOf(missRatio, sizes, advised), command }
 }
 
-function textOf(now: number, sizes: MemoryAdvice['sizes']): string {
+/** Twice the memory if that helps, else the first size that does. */
+function advisedSize(now: number, sizes: readonly Size[]): Size | undefined {
   const better = sizes.filter(
     ({ missRatio }) => now - missRatio >= Math.max(MIN_GAIN_OF_READS, MIN_GAIN_OF_MISSES * now),
   )
-  const shown = better.find(({ factor }) => factor === 2) ?? better[0]
-  if (shown !== undefined)
-    return `With ${memoryOf(shown.factor)}, misses would fall from ${tenths(now)} to ${tenths(shown.missRatio)}.`
+  return better.find(({ factor }) => factor === 2) ?? better[0]
+}
+
+function textOf(now: number, sizes: readonly Size[], advised: Size | undefined): string {
+  if (advised !== undefined)
+    return `With ${memoryOf(advised.factor)}, misses would fall from ${tenths(now)} to ${tenths(advised.missRatio)}.`
   const most = memoryOf(Math.max(...sizes.map(({ factor }) => factor)))
   return `More memory would not help: with ${most}, misses would stay at about ${tenths(now)}.`
 }

@@ -10,6 +10,7 @@ import type { Node } from '../node/node.ts'
 import type { PersistenceStats } from '../persistence/index.ts'
 import type { InfoSection, RedisSettings } from '../protocols/resp/index.ts'
 import { EVICTION_SAMPLES, type EvictionPolicy } from '../store/index.ts'
+import type { StoreSize } from './store-size.ts'
 
 const MICROSECONDS = 1_000_000
 
@@ -112,7 +113,7 @@ interface Setting {
 }
 
 /** Parameters of CONFIG that belong to the node. A fixed one can only be set to its own value. */
-export function redisSettings(node: Node, options: Options): RedisSettings {
+export function redisSettings(node: Node, size: StoreSize, options: Options): RedisSettings {
   const fixed = (value: string): Setting => ({
     get: () => value,
     refusal: (wanted) => (wanted === value ? null : "can't set immutable config"),
@@ -123,8 +124,8 @@ export function redisSettings(node: Node, options: Options): RedisSettings {
     maxmemory: {
       get: () => String(node.maxMemoryBytes),
       refusal: (value) => (parseSize(value) === null ? 'argument must be a memory value' : null),
-      // In Redis, 0 removes the limit. Here, it restores the limit of the start options.
-      set: (value) => node.setMaxMemory(parseSize(value) || options.maxMemoryBytes),
+      // In Redis, 0 removes the limit. Here, it restores the limit that follows from the options.
+      set: (value) => size.override(parseSize(value) || null),
     },
     'maxmemory-policy': {
       get: () => node.evictionPolicy,

@@ -7,7 +7,7 @@
  * told that this one has left.
  */
 import { ACK_MODES } from '../cache/operation.ts'
-import { databaseBits, type Options, type OtlpProtocol } from '../config/index.ts'
+import { type ContainerMemory, databaseBits, type Options, type OtlpProtocol } from '../config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -16,6 +16,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
+import { isLive } from '../model/member-state.ts'
 import { Node } from '../node/node.ts'
 import { Metrics } from '../observability/index.ts'
 import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
@@ -27,13 +28,15 @@ import { GrpcStreams } from '../transport/grpc.ts'
 import { httpOrigin } from './banner.ts'
 import { Gossip } from './gossip-port.ts'
 import { MemberKeys } from './member-keys.ts'
-import { describeProcess, registerMissMetrics, registerNodeMetrics } from './metrics/node.ts'
+import { describeProcess, registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from './metrics/node.ts'
 import { registerPersistenceMetrics } from './metrics/persistence.ts'
 import { LATENCY_BOUNDS, requestsOf } from './metrics/protocols.ts'
 import { ProtocolServers } from './protocol-servers.ts'
 import { ProtocolTls } from './protocol-tls.ts'
 import { warnOfRedisFiles } from './redis-files.ts'
 import { nodeInfoSections, redisSettings } from './redis-info.ts'
+import { resizeCommand } from './resize-command.ts'
+import { StoreSize } from './store-size.ts'
 import { openAccess } from './users.ts'
 
 export interface ServerParts {
@@ -41,6 +44,7 @@ export interface ServerParts {
   readonly random: Random
   readonly logger: Logger
   readonly version: string
+  readonly container: ContainerMemory
   /** Number of log lines that could not be written. */
   readonly lostLogLines: () => number
   /** How spans are exported. Default: tracing is off. */
@@ -74,6 +78,7 @@ export class Server {
   readonly #logger: Logger
   readonly #clock: Clock
   readonly #node: Node
+  readonly #size: StoreSize
   readonly #monitor: Monitor
   readonly #top: Top
   readonly #protocolServers: ProtocolServers
@@ -86,13 +91,14 @@ export class Server {
   private constructor(
     options: Options,
     parts: ServerParts,
-    { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
+    { node, size, monitor, top, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
     ports: ServerPorts,
   ) {
     this.#options = options
     this.#logger = parts.logger
     this.#clock = parts.clock
     this.#node = node
+    this.#size = size
     this.#monitor = monitor
     this.#top = top
     this.#protocolServers = protocolServers
@@ -108,7 +114,7 @@ export class Server {
    * configured.
    */
   static async start(options: Options, parts: ServerParts): Promise<Server> {
-    const { clock, random, logger, version } = parts
+    const { clock, container, random, logger, version } = parts
     const tls = await ProtocolTls.open(options, clock, logger)
     const access = await openAccess(options, clock, logger)
     const tracing = await openTracing(options, parts)
@@ -148,10 +154,16 @@ export class Server {
     )
     garbage.watch(processHeap(() => node.store.stats().allocatedBytes))
     const persistence = options.dataDir === null ? null : await openPersistence(options.dataDir, options, node, parts)
+    const size = new StoreSize({ clock, logger, node, container })
+    const commandFor = (factor: number): string => {
+      const members = node.clusterInfo.members().filter(isLive)
+      return resizeCommand({ options, container, size }, factor, members.map(({ name }) => name).sort())
+    }
     const metrics = new Metrics(version)
     metrics.observeProcess()
     describeProcess(metrics, parts.lostLogLines)
     registerNodeMetrics(metrics, clock, () => node.stats())
+    registerSizeMetrics(metrics, size)
     registerPersistenceMetrics(metrics, persistence)
     const draining = { reason: 'draining: this member is stopping', ok: false }
     const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
@@ -169,7 +181,7 @@ export class Server {
       tls,
       ready,
       info: () => nodeInfoSections(node, options, persistence?.stats() ?? null),
-      settings: redisSettings(node, options),
+      settings: redisSettings(node, size, options),
       snapshots: persistence,
       overview: (afterStep, done) => monitor.overview(afterStep, done),
       top: (done) => top.report(done),
@@ -184,6 +196,7 @@ export class Server {
       clusterInfo: node.clusterInfo,
       store: node.store,
       projection,
+      resizeCommand: commandFor,
       slowLog: requests.slowLog,
       refusals: requests.refusals,
       samplers: node.samplers,
@@ -203,6 +216,7 @@ export class Server {
       maxStaleMs: options.maxStaleMs,
       bounds: LATENCY_BOUNDS,
       projection,
+      resizeCommand: commandFor,
       refusals: requests.refusals,
       stalled: () => node.stalledMembers,
       counters: () => countersOf(node, protocolServers, top),
@@ -232,10 +246,11 @@ export class Server {
     const server = new Server(
       options,
       parts,
-      { node, monitor, top, protocolServers, admin, sockets, persistence, tracing },
+      { node, size, monitor, top, protocolServers, admin, sockets, persistence, tracing },
       ports,
     )
     node.start()
+    size.start()
     monitor.start()
     top.start()
     const url = `${httpOrigin(options, ports)}/console`
@@ -279,6 +294,7 @@ export class Server {
   }
 
   async #close(): Promise<void> {
+    this.#size.close()
     this.#monitor.close()
     this.#top.close()
     await this.#admin.close()
@@ -289,6 +305,7 @@ export class Server {
 
 interface OpenParts {
   readonly node: Node
+  readonly size: StoreSize
   readonly monitor: Monitor
   readonly top: Top
   readonly protocolServers: ProtocolServers

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { Metrics } from '../../src/observability/index.ts'
-import { registerMissMetrics, registerNodeMetrics } from '../../src/server/metrics/node.ts'
+import { registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from '../../src/server/metrics/node.ts'
 import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
 import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
 
@@ -27,6 +27,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   }
   const described = new Metrics('0')
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing, nothing)

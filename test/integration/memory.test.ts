@@ -60,6 +60,7 @@ test('jackdaw top and the metrics say what more memory would bring', () =>
     const { stdout } = await jackdaw(['top'], { addresses: `127.0.0.1:${ports.resp}` })
     assert.match(stdout, /^2 times +10\.0 %$/m)
     assert.match(stdout, /^With twice the memory, misses would fall from [3-9]\d\.\d % to 10\.0 %\.$/m)
+    assert.match(stdout, /%\.\n {2}jackdaw start --max-memory-bytes=8MiB\b/)
     const metrics = await (await fetch(`http://127.0.0.1:${ports.admin}/metrics`)).text()
     assert.match(metrics, /^jackdaw_projected_miss_ratio\{memory="2"\} 0\.(1|0999)/m)
   }))

@@ -30,4 +30,17 @@ test('there is no advice with few reads, or while a member with misses knows too
   assert.is(memoryAdviceOf([member(400, [200, 0, 0]), member(1, [null, null, null])]), null)
 })
 
+test('the command is for the size of the sentence, and there is none if more would not help', () => {
+  const command = (projected: number[]): string | null | undefined =>
+    memoryAdviceOf([member(177, projected)], (factor) => `times ${factor}`)?.command
+  assert.equal(
+    [
+      [100, 65, 60],
+      [177, 177, 60],
+      [177, 177, 177],
+    ].map(command),
+    ['times 2', 'times 4', null],
+  )
+})
+
 test.run()

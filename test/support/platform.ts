@@ -13,6 +13,7 @@ interface Pod {
   isStopped: boolean
   lacksLabel: boolean
   lacksPrimaryLabel: boolean
+  memoryLimitBytes?: number
 }
 
 export class Platform {
@@ -63,6 +64,13 @@ export class Platform {
   failed(name: string, isStopped: boolean = true): void {
     const pod = this.#pods.get(name)
     if (pod !== undefined) pod.isStopped = isStopped
+    this.#tell()
+  }
+
+  /** Changes the memory limit in the spec of a pod. */
+  resize(name: string, memoryLimitBytes: number): void {
+    const pod = this.#pods.get(name)
+    if (pod !== undefined) pod.memoryLimitBytes = memoryLimitBytes
     this.#tell()
   }
 
@@ -154,6 +162,7 @@ export class Platform {
         ...(pod.lacksLabel ? { lacksLabel: true } : {}),
         ...(pod.lacksPrimaryLabel ? { lacksPrimaryLabel: true } : {}),
         ...(this.#unready.has(name) ? { isUnready: true } : {}),
+        ...(pod.memoryLimitBytes === undefined ? {} : { memoryLimitBytes: pod.memoryLimitBytes }),
       })),
     }
   }

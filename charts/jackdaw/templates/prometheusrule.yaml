@@ -1,7 +1,6 @@
 {{- if .Values.metrics.prometheusRule.enabled }}
-{{- $limit := include "jackdaw.memoryLimitBytes" . }}
 {{- $selector := printf "namespace=%q,pod=~%q" .Release.Namespace (printf "%s-[0-9]+" (include "jackdaw.fullname" .)) }}
-{{- $alerts := .Files.Get "alerts.yaml" | replace "<selector>" $selector | replace "<backup>" (printf "namespace=%q,cronjob=%q" .Release.Namespace (include "jackdaw.backupName" .)) | replace "<wanted>" (include "jackdaw.wantedPods" .) | replace "<memoryLimitBytes>" $limit }}
+{{- $alerts := .Files.Get "alerts.yaml" | replace "<selector>" $selector | replace "<backup>" (printf "namespace=%q,cronjob=%q" .Release.Namespace (include "jackdaw.backupName" .)) | replace "<wanted>" (include "jackdaw.wantedPods" .) }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -13,7 +12,7 @@ spec:
     - name: {{ include "jackdaw.fullname" . }}
       rules:
         {{- range fromYamlArray $alerts }}
-        {{- $applies := and (or $limit (ne .alert "JackdawMemoryNearLimit")) (or $.Values.backup.enabled (ne .alert "JackdawBackupFailing")) }}
+        {{- $applies := or $.Values.backup.enabled (ne .alert "JackdawBackupFailing") }}
         {{- if and $applies (not (has .alert ($.Values.metrics.prometheusRule.disabled | default list))) }}
         {{- $alert := . }}
         {{- $page := trimPrefix "Jackdaw" .alert | kebabcase }}

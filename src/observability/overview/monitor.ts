@@ -8,6 +8,7 @@ import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
+import type { ResizeCommand } from '../memory-advice.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
@@ -50,6 +51,7 @@ export interface MonitorParts {
   readonly counters: () => Counters
   readonly slots: () => SlotCounters
   readonly projection: () => MissProjection
+  readonly resizeCommand: ResizeCommand
   /** Members that answer probes, and get no data through. */
   readonly stalled: () => readonly string[]
   readonly refusals: Pick<RefusalLog, 'unexpected'>
@@ -92,13 +94,25 @@ export class Monitor {
 
   /** The state of the cluster, with the samples after a step. Takes up to a second. */
   overview(afterStep: number, done: (overview: Overview) => void): void {
-    const { topology, replicas, maxStaleMs, nowMs } = this.#parts
+    const { topology, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
     this.#gather(() =>
       topology.report(false, (report) => {
         const figures = new Map([[topology.self, this.#ownFigures(0)], ...this.#others])
         const { ranges, members } = topology.snapshot()
         const respPort = members[0]?.ports.resp ?? 0
-        done(overviewOf({ report, respPort, ranges, figures, replicas, maxStaleMs, nowMs: nowMs(), afterStep }))
+        done(
+          overviewOf({
+            report,
+            respPort,
+            ranges,
+            figures,
+            replicas,
+            maxStaleMs,
+            nowMs: nowMs(),
+            afterStep,
+            resizeCommand,
+          }),
+        )
       }),
     )
   }

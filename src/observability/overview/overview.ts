@@ -3,7 +3,7 @@
  * figures, so that both agree.
  */
 import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
-import { memoryAdviceOf } from '../memory-advice.ts'
+import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
 import { describeEvents, type EventRecord } from './events.ts'
 import { forwardingOf } from './forwarding.ts'
 import { FIGURES, STEP_MS } from './history.ts'
@@ -22,6 +22,7 @@ export interface OverviewInput {
   readonly nowMs: number
   /** Only samples after this step. */
   readonly afterStep: number
+  readonly resizeCommand: ResizeCommand
 }
 
 const SHOWN_RANGES = 200
@@ -60,7 +61,10 @@ export function overviewOf(input: OverviewInput): Overview {
       .map(({ from, to }) => [from, to] as const),
     copies,
     forwarding: forwardingOf({ samples, nowMs, members: members.length, replicas, maxStaleMs }),
-    advice: memoryAdviceOf(running.map(({ projection }) => projection)),
+    advice: memoryAdviceOf(
+      running.map(({ projection }) => projection),
+      input.resizeCommand,
+    ),
     events: describeEvents(records),
     refused: running.reduce((sum, { refused }) => sum + refused, 0),
     stepMs: STEP_MS,

@@ -1,7 +1,7 @@
 /** Merges the figures of the members into the report of Top. */
 import type { MissProjection } from '../../model/miss-projection.ts'
 import { MISS_REASONS } from '../../model/removal-reason.ts'
-import { memoryAdviceOf } from '../memory-advice.ts'
+import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
 import { sumRefusals } from '../refusal-log.ts'
 import { prefixesOf, shownName } from './key-names.ts'
 import { SENT_ROWS, SHOWN_ROWS } from './options.ts'
@@ -22,7 +22,11 @@ export interface MemberTop {
 /** A prefix of two segments is shown from this share of the whole on. Most others contain an ID. */
 const MIN_NESTED_SHARE = 0.05
 
-export function reportOf(members: readonly MemberTop[], missing: readonly string[]): TopReport {
+export function reportOf(
+  members: readonly MemberTop[],
+  missing: readonly string[],
+  resizeCommand: ResizeCommand,
+): TopReport {
   const sum = (of: (member: MemberTop) => number): number => members.reduce((total, member) => total + of(member), 0)
   const rows = <Field extends string>(of: (member: MemberTop) => readonly Row<Field>[]): Row<Field>[] =>
     sumRows(members.flatMap(of))
@@ -58,7 +62,10 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
       keysWithoutTtl: Math.round(figures.keysWithoutTtl),
       bytes: Math.round(figures.total),
     })),
-    advice: memoryAdviceOf(members.map(({ projection }) => projection)),
+    advice: memoryAdviceOf(
+      members.map(({ projection }) => projection),
+      resizeCommand,
+    ),
     largestKeys: members
       .flatMap(({ member, survey }) => survey.largest.map((key) => ({ ...key, ...shownName(key.name), member })))
       .sort((a, b) => b.bytes - a.bytes)

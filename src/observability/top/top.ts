@@ -9,6 +9,7 @@ import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
+import type { ResizeCommand } from '../memory-advice.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import type { SlowLog } from '../slow-log.ts'
 import { type MemberTop, reportOf, slowestOf } from './report.ts'
@@ -22,6 +23,7 @@ const SLOW_AGE_MS = 15 * 60_000
 export interface TopParts extends TrafficParts, SurveyParts {
   readonly self: string
   readonly projection: () => MissProjection
+  readonly resizeCommand: ResizeCommand
   readonly slowLog: SlowLog
   readonly refusals: RefusalLog
   readonly calls: Pick<CacheCalls, 'call' | 'handle'>
@@ -57,7 +59,7 @@ export class Top {
       if (heard.length + missing.length <= others.length) return
       // Rows of the same size keep their order, whichever member responds first.
       heard.sort((a, b) => a.member.localeCompare(b.member))
-      done(reportOf(heard, missing.sort()))
+      done(reportOf(heard, missing.sort(), this.#parts.resizeCommand))
     }
     finish()
     for (const { name } of others) {

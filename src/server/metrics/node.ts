@@ -6,6 +6,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { NodeStats } from '../../node/node.ts'
 import { type Metrics, memoryAdviceOf, type Sample } from '../../observability/index.ts'
+import type { StoreSize } from '../store-size.ts'
 
 /** All metrics of a scrape read the same statistics. */
 const FRESH_MS = 20
@@ -30,6 +31,22 @@ export function registerMissMetrics(
       return sizes.map(({ factor, missRatio }) => ({ labels: { memory: String(factor) }, value: missRatio }))
     },
     ['memory'],
+  )
+}
+
+export function registerSizeMetrics(
+  metrics: Metrics,
+  size: Pick<StoreSize, 'containerLimitBytes' | 'targetBytes'>,
+): void {
+  metrics.gauge(
+    'jackdaw_memory_target_bytes',
+    'Memory limit that the store should have. It is below jackdaw_memory_limit_bytes while the store shrinks.',
+    () => size.targetBytes,
+  )
+  metrics.gauge(
+    'jackdaw_container_memory_limit_bytes',
+    'Present memory limit of the container. Absent without a limit.',
+    () => (size.containerLimitBytes === null ? [] : [{ labels: {}, value: size.containerLimitBytes }]),
   )
 }
 

@@ -31,6 +31,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     bounds: BOUNDS,
     refusals: { unexpected: 2 },
     projection: () => node.store.projection(node.cache.nowMs),
+    resizeCommand: () => '',
     stalled: () => node.stalledMembers,
     counters: () => countersOf(node),
     slots: () => {

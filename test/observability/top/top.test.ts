@@ -32,6 +32,7 @@ function started(withTop = 3) {
       ...{ self, clock, calls, clusterInfo, store, samplers, clients, slowLog, refusals },
       random: new SeededRandom(1),
       nowMs: () => node.cache.nowMs,
+      resizeCommand: () => '',
       projection: () => store.projection(node.cache.nowMs),
       isPrimary: (slot) => node.isPrimary(slot),
       removalOf: (key) => clusterInfo.removalOf(key),

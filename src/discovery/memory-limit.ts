@@ -1,0 +1,33 @@
+/** Reads the memory limit of the server from the spec of its pod. */
+
+/** The name of the server's container in the chart. A pod with one container may use another. */
+const CONTAINER = 'jackdaw'
+
+/** A quantity of Kubernetes: a number with an exponent or a suffix. */
+const QUANTITY = /^(\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)(m|[kMGT]|[KMGT]i)?$/
+const FACTORS: Readonly<Record<string, number>> = {
+  m: 1e-3,
+  k: 1e3,
+  M: 1e6,
+  G: 1e9,
+  T: 1e12,
+  Ki: 2 ** 10,
+  Mi: 2 ** 20,
+  Gi: 2 ** 30,
+  Ti: 2 ** 40,
+}
+
+interface Container {
+  readonly name?: unknown
+  readonly resources?: { readonly limits?: { readonly memory?: unknown } }
+}
+
+/** `containers` is the unchecked `spec.containers`. Returns bytes, or `null` without a valid limit. */
+export function memoryLimitOf(containers: unknown): number | null {
+  if (!Array.isArray(containers)) return null
+  const all: readonly (Container | null)[] = containers
+  const own = all.length === 1 ? all[0] : all.find((container) => container?.name === CONTAINER)
+  const [, number, suffix = ''] = QUANTITY.exec(String(own?.resources?.limits?.memory)) ?? []
+  const bytes = Math.floor(Number(number) * (FACTORS[suffix] ?? 1))
+  return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : null
+}

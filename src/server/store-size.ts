@@ -1,0 +1,119 @@
+/**
+ * Store size: keeps the limit of the store in step with the memory limit of the container, which
+ * can change while the process runs.
+ *
+ * The lower of two limits counts: that of the control group, and that in the spec of the pod. The
+ * kubelet does not lower the first one below the present use, so the store must shrink before.
+ *
+ * A higher limit applies at once. A lower one is approached in steps, and each step waits for the
+ * evictions of the last one. A store far above its limit would give up whole copies instead. The
+ * limit never falls below the entries that may not be evicted: writes are refused then, and the
+ * limit follows the deletions.
+ */
+import type { ContainerMemory } from '../config/index.ts'
+import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Node } from '../node/node.ts'
+
+export interface StoreSizeParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly node: Pick<Node, 'store' | 'maxMemoryBytes' | 'setMaxMemory' | 'podLimitBytes'>
+  readonly container: ContainerMemory
+}
+
+/** Time between two readings of the limits. */
+const READ_MS = 5000
+const STEP_MS = 100
+/** A step takes this share of the store, which is half of its reserve, up to a size. */
+const STEP_SHARE = 1 / 128
+const MAX_STEP_BYTES = 32 * 2 ** 20
+
+export class StoreSize {
+  /** The limit of the control group. `null`: there is none. */
+  containerLimitBytes: number | null = null
+  /** The size that the store has, or is shrinking to. */
+  targetBytes: number
+  readonly #parts: StoreSizeParts
+  readonly #startBytes: number
+  /** A client has set the size. */
+  #isOverridden = false
+  /** It was logged that the entries do not fit into `targetBytes`. */
+  #hasWarned = false
+  #readTimer: Timer | null = null
+  #stepTimer: Timer | null = null
+
+  constructor(parts: StoreSizeParts) {
+    this.#parts = parts
+    this.#startBytes = this.targetBytes = parts.node.maxMemoryBytes
+  }
+
+  /** Whether a new limit of the container changes the size. */
+  get followsLimit(): boolean {
+    return !this.#parts.container.isStoreFixed && !this.#isOverridden
+  }
+
+  readonly start = (): void => {
+    const { clock } = this.#parts
+    this.#readTimer = clock.after(untilNext(clock, READ_MS), this.start)
+    this.#read()
+  }
+
+  close(): void {
+    this.#readTimer?.cancel()
+    this.#stepTimer?.cancel()
+  }
+
+  /** Sets the size at once, until the next start. `null` returns to the size from the options. */
+  override(bytes: number | null): void {
+    this.#isOverridden = bytes !== null
+    this.targetBytes = bytes ?? this.#derivedBytes() ?? this.#startBytes
+    this.#parts.node.setMaxMemory(this.targetBytes)
+  }
+
+  /** The size for the present limits. `null` if they do not count. */
+  #derivedBytes(): number | null {
+    const { container, node } = this.#parts
+    const limits = [this.containerLimitBytes, node.podLimitBytes].filter((limit) => limit !== null)
+    return this.followsLimit && limits.length > 0 ? container.storeBytesFor(Math.min(...limits)) : null
+  }
+
+  #read(): void {
+    const { container, logger, node } = this.#parts
+    // The files cannot be read while the process has no free file descriptor.
+    this.containerLimitBytes = container.readLimit() ?? this.containerLimitBytes
+    const bytes = this.#derivedBytes()
+    if (bytes === null || bytes === this.targetBytes) return
+    logger.info({ fromBytes: node.maxMemoryBytes, toBytes: bytes }, 'the memory limit has changed: resizing the store')
+    this.targetBytes = bytes
+    this.#hasWarned = false
+    this.#step()
+  }
+
+  readonly #step = (): void => {
+    const { clock, node } = this.#parts
+    this.#stepTimer?.cancel()
+    const bytes = node.maxMemoryBytes
+    const nextBytes =
+      bytes <= this.targetBytes ? this.targetBytes : Math.max(this.targetBytes, bytes - this.#spareBytes())
+    if (nextBytes !== bytes) node.setMaxMemory(nextBytes)
+    if (nextBytes > this.targetBytes) this.#stepTimer = clock.after(STEP_MS, this.#step)
+  }
+
+  /** By how much the limit can be lowered now. */
+  #spareBytes(): number {
+    const { logger, node } = this.#parts
+    const { freeBytes, headroomBytes, roomBytes } = node.store
+    const { allocatedBytes, maxBytes } = node.store.stats()
+    if (roomBytes <= 0 && !this.#hasWarned) {
+      this.#hasWarned = true
+      logger.warn(
+        { targetBytes: this.targetBytes },
+        'the store is too large for the memory limit, and nothing may be evicted: writes are refused',
+      )
+    }
+    if (freeBytes < 0 && allocatedBytes > maxBytes) return 0
+    const stepBytes = Math.max(Math.min(MAX_STEP_BYTES, maxBytes * STEP_SHARE), freeBytes - headroomBytes)
+    return Math.floor(Math.max(0, Math.min(stepBytes, roomBytes + headroomBytes)))
+  }
+}
