@@ -130,6 +130,7 @@ spec:
     - name: gossip
       port: 7946
       targetPort: gossip
+      appProtocol: tcp
     - name: gossip-udp
       port: 7946
       targetPort: gossip-udp
@@ -137,6 +138,7 @@ spec:
     - name: peers
       port: 7947
       targetPort: peers
+      appProtocol: tcp
     - name: admin
       port: 9090
       targetPort: admin
@@ -165,12 +167,15 @@ spec:
     - name: resp
       port: 6379
       targetPort: resp
+      appProtocol: tcp
     - name: resp-cluster
       port: 6380
       targetPort: resp-cluster
+      appProtocol: tcp
     - name: text
       port: 31337
       targetPort: text
+      appProtocol: tcp
 ---
 # Source: jackdaw/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -203,9 +208,14 @@ spec:
         app.kubernetes.io/instance: jackdaw
         jackdaw/in-service: "true"
       annotations:
+        config.linkerd.io/opaque-ports: 6379,6380,31337
+        config.linkerd.io/skip-inbound-ports: 7946,7947
+        config.linkerd.io/skip-outbound-ports: 7946,7947
         prometheus.io/path: /metrics
         prometheus.io/port: "9090"
         prometheus.io/scrape: "true"
+        traffic.sidecar.istio.io/excludeInboundPorts: 7946,7947
+        traffic.sidecar.istio.io/excludeOutboundPorts: 7946,7947
     spec:
       serviceAccountName: jackdaw
       automountServiceAccountToken: true

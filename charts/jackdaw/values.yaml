@@ -272,6 +272,10 @@ httpRoute:
   parentRefs: []
   # -- Host names of the route. Empty: all.
   hostnames: []
+  # -- Time limit of a request, which covers long searches and the wait for a lease. `/watch` gets
+  # no limit. Empty: the route has no limits, for Gateways that do not support them. The default of
+  # the Gateway then applies, often 15 s.
+  timeout: 10m
   # -- Annotations of the route.
   annotations: {}
 

@@ -34,6 +34,19 @@ endpoints when service.removeDeadPods is switched on.
 {{- end }}
 {{- end -}}
 
+{{/*
+Keeps the ports for members out of the sidecars of Istio and Linkerd. A sidecar accepts connections
+for a process that has ended, which hides a crash. Linkerd must not wait to detect the protocol of
+the other ports without HTTP.
+*/}}
+{{- define "jackdaw.meshAnnotations" -}}
+traffic.sidecar.istio.io/excludeInboundPorts: "7946,7947"
+traffic.sidecar.istio.io/excludeOutboundPorts: "7946,7947"
+config.linkerd.io/skip-inbound-ports: "7946,7947"
+config.linkerd.io/skip-outbound-ports: "7946,7947"
+config.linkerd.io/opaque-ports: "6379,6380,31337"
+{{- end -}}
+
 {{- define "jackdaw.labels" -}}
 {{- $own := dict
   "app.kubernetes.io/version" .Chart.AppVersion

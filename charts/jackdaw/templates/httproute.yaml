@@ -16,8 +16,21 @@ spec:
   hostnames:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- $backends := list (dict "name" (include "jackdaw.fullname" .) "port" .Values.service.port) }}
   rules:
     - backendRefs:
-        - name: {{ include "jackdaw.fullname" . }}
-          port: {{ .Values.service.port }}
+        {{- toYaml $backends | nindent 8 }}
+      {{- with .Values.httpRoute.timeout }}
+      timeouts:
+        request: {{ . }}
+    # A watch ends only when its client leaves. 0s means no limit.
+    - matches:
+        - path:
+            type: Exact
+            value: /watch
+      backendRefs:
+        {{- toYaml $backends | nindent 8 }}
+      timeouts:
+        request: 0s
+      {{- end }}
 {{- end }}

@@ -16,6 +16,7 @@ spec:
     - name: gossip
       port: 7946
       targetPort: gossip
+      appProtocol: tcp
     - name: gossip-udp
       port: 7946
       targetPort: gossip-udp
@@ -23,6 +24,7 @@ spec:
     - name: peers
       port: 7947
       targetPort: peers
+      appProtocol: tcp
     - name: admin
       port: 9090
       targetPort: admin

@@ -33,9 +33,12 @@ spec:
     - name: resp
       port: {{ .Values.service.respPort }}
       targetPort: resp
+      appProtocol: tcp
     - name: resp-cluster
       port: {{ .Values.service.clusterPort }}
       targetPort: resp-cluster
+      appProtocol: tcp
     - name: text
       port: {{ .Values.service.textPort }}
       targetPort: text
+      appProtocol: tcp

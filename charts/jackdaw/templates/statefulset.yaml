@@ -43,16 +43,14 @@ spec:
         {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- $annotations := dict }}
+      {{- $annotations := include "jackdaw.meshAnnotations" . | fromYaml }}
       {{- with .Values.metrics }}
       {{- if and .annotations (not .serviceMonitor.enabled) (not .podMonitor.enabled) }}
-      {{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" "9090" "prometheus.io/path" "/metrics" }}
+      {{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" "9090" "prometheus.io/path" "/metrics" | merge $annotations }}
       {{- end }}
       {{- end }}
-      {{- with mergeOverwrite $annotations (.Values.podAnnotations | default dict) }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- mergeOverwrite $annotations (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ include "jackdaw.serviceAccountName" . }}
       automountServiceAccountToken: {{ eq .Values.discovery "kubernetes" }}

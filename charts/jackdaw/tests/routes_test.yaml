@@ -46,7 +46,17 @@ tests:
         template: templates/httproute.yaml
       - equal: { path: spec.hostnames, value: [cache.example.com] }
         template: templates/httproute.yaml
-      - equal: { path: spec.rules, value: [{ backendRefs: [{ name: jackdaw, port: 80 }] }] }
+      - equal:
+          path: spec.rules
+          value:
+            - { backendRefs: [{ name: jackdaw, port: 80 }], timeouts: { request: 10m } }
+            - { matches: [{ path: { type: Exact, value: /watch } }], backendRefs: [{ name: jackdaw, port: 80 }], timeouts: { request: 0s } }
         template: templates/httproute.yaml
       - equal: { path: spec.rules, value: [{ backendRefs: [{ name: jackdaw-grpc, port: 81 }] }] }
         template: templates/grpcroute.yaml
+  - it: can leave out the time limits
+    template: templates/httproute.yaml
+    set:
+      httpRoute: { enabled: true, parentRefs: [{ name: public }], timeout: "" }
+    asserts:
+      - equal: { path: spec.rules, value: [{ backendRefs: [{ name: jackdaw, port: 8080 }] }] }

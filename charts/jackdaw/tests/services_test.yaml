@@ -16,11 +16,16 @@ tests:
           path: spec.ports
           value:
             - { name: http, port: 80, targetPort: http }
-            - { name: resp, port: 6379, targetPort: resp }
-            - { name: resp-cluster, port: 6380, targetPort: resp-cluster }
-            - { name: text, port: 31337, targetPort: text }
+            - { name: resp, port: 6379, targetPort: resp, appProtocol: tcp }
+            - { name: resp-cluster, port: 6380, targetPort: resp-cluster, appProtocol: tcp }
+            - { name: text, port: 31337, targetPort: text, appProtocol: tcp }
       - notExists:
           path: spec.publishNotReadyAddresses
+  - it: tells a mesh that the ports for members are plain TCP
+    template: templates/service-headless.yaml
+    asserts:
+      - equal: { path: 'spec.ports[?(@.name=="gossip")].appProtocol', value: tcp }
+      - equal: { path: 'spec.ports[?(@.name=="peers")].appProtocol', value: tcp }
   - it: accepts the settings of a load balancer
     template: templates/service.yaml
     set:

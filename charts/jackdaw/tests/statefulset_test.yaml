@@ -316,7 +316,18 @@ tests:
       metrics.podMonitor.enabled: true
     asserts:
       - notExists:
+          path: spec.template.metadata.annotations["prometheus.io/scrape"]
+  - it: keeps the ports for members out of Istio and Linkerd, unless podAnnotations say otherwise
+    set:
+      podAnnotations: { config.linkerd.io/skip-outbound-ports: "443,7946,7947" }
+    asserts:
+      - isSubset:
           path: spec.template.metadata.annotations
+          content:
+            traffic.sidecar.istio.io/excludeInboundPorts: "7946,7947"
+            traffic.sidecar.istio.io/excludeOutboundPorts: "7946,7947"
+            config.linkerd.io/skip-inbound-ports: "7946,7947"
+            config.linkerd.io/skip-outbound-ports: "443,7946,7947"
   - it: keeps entries in memory only by default, because the image uses /data
     asserts:
       - notExists:
