@@ -329,8 +329,8 @@ podDisruptionBudget:
   # drained.
   maxUnavailable: 1
 
-# Changes the number of pods with the load. It removes pods slowly, because their entries must move
-# first.
+# Changes the number of pods with the load. It adds and removes one pod at a time, because entries
+# move with each step.
 autoscaling:
   # -- Create a HorizontalPodAutoscaler, which then replaces `replicaCount`. **Warning:** with
   # `helm template`, `kubectl apply` or Argo CD, first follow "Turn autoscaling on or off" in
@@ -340,8 +340,14 @@ autoscaling:
   minReplicas: 3
   # -- Maximum number of pods.
   maxReplicas: 9
-  # -- Target for the average CPU use, in percent of `resources.requests.cpu`.
-  targetCPUUtilizationPercentage: 70
+  # -- Target for the average CPU use of a pod, in cores. A pod uses one core for requests.
+  targetCPU: 700m
+  # -- Deprecated: the target in percent of `resources.requests.cpu`. If it is set, it replaces
+  # `autoscaling.targetCPU`.
+  targetCPUUtilizationPercentage: null
+  # -- Seconds of high load before a pod is added, and between two additions. Keep it above the time
+  # that a new pod needs to copy its data.
+  scaleUpSeconds: 180
   # -- Seconds of low load before a pod is removed, and between two removals.
   scaleDownSeconds: 300
   # -- Additional metrics, in the format of `metrics` in an autoscaling/v2 HorizontalPodAutoscaler.

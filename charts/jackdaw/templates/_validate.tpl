@@ -59,8 +59,15 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- if gt $least (int .maxReplicas) -}}
 {{- fail (printf "autoscaling.minReplicas is %d, but must not be above autoscaling.maxReplicas, which is %d" $least (int .maxReplicas)) -}}
 {{- end -}}
-{{- if not (dig "requests" "cpu" "" (include "jackdaw.resources" $ | fromYaml)) -}}
-{{- fail "autoscaling.enabled is true, but resources.requests.cpu is not set: the target is a percentage of it" -}}
+{{- $resources := include "jackdaw.resources" $ | fromYaml -}}
+{{- if and .targetCPUUtilizationPercentage (not (dig "requests" "cpu" "" $resources)) -}}
+{{- fail "autoscaling.targetCPUUtilizationPercentage is set, but resources.requests.cpu is not: use autoscaling.targetCPU" -}}
+{{- end -}}
+{{- $target := include "jackdaw.targetMillicores" $ | int -}}
+{{- with dig "limits" "cpu" "" $resources -}}
+{{- if le (include "jackdaw.thousandths" . | int) $target -}}
+{{- fail (printf "resources.limits.cpu is %v, so no pod can exceed the autoscaler's target of %dm: lower autoscaling.targetCPU" . $target) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -14,17 +14,26 @@ spec:
   minReplicas: {{ .minReplicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:
-    - type: Resource
-      resource:
+    # Without the CPU time of sidecars.
+    - type: ContainerResource
+      containerResource:
         name: cpu
+        container: jackdaw
         target:
-          type: Utilization
-          averageUtilization: {{ .targetCPUUtilizationPercentage }}
+          type: AverageValue
+          averageValue: {{ include "jackdaw.targetMillicores" $ }}m
     {{- with .metrics }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-  # One pod at a time: its entries must move to other pods before the next one is removed.
+  # One pod at a time, because entries move with each step. The load must last for the whole window,
+  # so the CPU time of copying does not cause the next step.
   behavior:
+    scaleUp:
+      stabilizationWindowSeconds: {{ .scaleUpSeconds }}
+      policies:
+        - type: Pods
+          value: 1
+          periodSeconds: {{ .scaleUpSeconds }}
     scaleDown:
       stabilizationWindowSeconds: {{ .scaleDownSeconds }}
       policies:

@@ -11,13 +11,20 @@ tests:
     asserts:
       - failedTemplate:
           errorMessage: 'autoscaling.minReplicas is 10, but must not be above autoscaling.maxReplicas, which is 9'
-  - it: rejects an autoscaler without a CPU request
+  - it: rejects a target in percent without a CPU request
     set:
-      autoscaling.enabled: true
+      autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
       resources.requests.cpu: null
     asserts:
       - failedTemplate:
-          errorMessage: 'autoscaling.enabled is true, but resources.requests.cpu is not set: the target is a percentage of it'
+          errorMessage: 'autoscaling.targetCPUUtilizationPercentage is set, but resources.requests.cpu is not: use autoscaling.targetCPU'
+  - it: rejects a target that the CPU limit does not let a pod exceed
+    set:
+      autoscaling.enabled: true
+      resources.limits.cpu: 500m
+    asserts:
+      - failedTemplate:
+          errorMessage: "resources.limits.cpu is 500m, so no pod can exceed the autoscaler's target of 700m: lower autoscaling.targetCPU"
   - it: rejects a ServiceMonitor together with a PodMonitor
     set:
       metrics.serviceMonitor.enabled: true

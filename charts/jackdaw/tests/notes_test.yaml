@@ -34,6 +34,25 @@ tests:
     asserts:
       - matchRegexRaw: { pattern: ': 7 pods, 7 copies of each entry\.' }
       - notMatchRegexRaw: { pattern: WARNING }
+  - it: says that an autoscaler does not help requests that are forwarded
+    set:
+      autoscaling.enabled: true
+    asserts:
+      - matchRegexRaw: { pattern: 'more pods will hardly serve more requests' }
+      - notMatchRegexRaw: { pattern: 'adds pods from' }
+  - it: does not say so if every pod answers all reads
+    values: [../ci/mostly-read-values.yaml]
+    set:
+      autoscaling.enabled: true
+    asserts:
+      - notMatchRegexRaw: { pattern: WARNING }
+  - it: warns about an autoscaler for databases that are not sharded, and about a low target
+    set:
+      autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
+      options.unshardedDatabases: all
+    asserts:
+      - matchRegexRaw: { pattern: 'More pods will not serve more' }
+      - matchRegexRaw: { pattern: 'adds pods from 70m of CPU on' }
   - it: warns if there are fewer pods than copies
     set:
       replicaCount: 1
