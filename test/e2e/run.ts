@@ -12,6 +12,7 @@ import { Kube, NAMESPACE } from './kube.ts'
 import { Report } from './report.ts'
 import type { Context, Scenario } from './scenario.ts'
 import { apiAway } from './scenarios/api-away.ts'
+import { autoscaled } from './scenarios/autoscaler.ts'
 import { deadPodsRemoved } from './scenarios/dead-pods.ts'
 import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
@@ -29,6 +30,7 @@ import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
 import { primaryService } from './scenarios/primary-service.ts'
 import { rolledWithReplicaReads } from './scenarios/replica-reads.ts'
+import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
 import { secured } from './scenarios/security.ts'
@@ -55,6 +57,7 @@ const SCENARIOS: readonly Scenario[] = [
   secured,
   memoryFilled,
   rolledWhenFull,
+  resized,
   rolledWithReplicaReads,
   rolledOnTheList,
   keysWritten,
@@ -75,6 +78,7 @@ const SCENARIOS: readonly Scenario[] = [
   allKilledWithVolumes,
   volumesAdded,
   backupRestored,
+  autoscaled,
 ]
 const CONNECTIONS = 12
 const READ_TIMEOUT_MS = 10_000

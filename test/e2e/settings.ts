@@ -38,6 +38,11 @@ export interface Settings {
    * chart. `null`: these are not validated.
    */
   readonly definitions: string | null
+  /**
+   * Shell command that starts the metrics API, or `true` if the cluster has it, as k3d does. `null`:
+   * the autoscaler is not tested.
+   */
+  readonly metrics: string | null
   /** A storage class for volumes of 1 GiB. `null`: pods with volumes are not tested. */
   readonly storageClass: string | null
   /** Whether long scenarios also run. */
@@ -68,6 +73,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     node: text('E2E_NODE'),
     nextImage: text('E2E_NEXT_IMAGE'),
     definitions: text('E2E_DEFINITIONS'),
+    metrics: text('E2E_METRICS'),
     storageClass: text('E2E_STORAGE_CLASS'),
     full,
     rollSeconds: Number(text('E2E_ROLL_SECONDS') ?? 180),

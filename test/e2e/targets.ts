@@ -34,4 +34,14 @@ export const WRITES: Target = {
     return { path: 'set', body: JSON.stringify(Object.fromEntries(entries)) }
   }),
 }
+
+/** Keys that must survive all evictions, because `hotKeysAndWrites` reads them all the time. */
+export const HOT_PAIRS = { 'hot-1': 1, 'hot-2': 2, 'hot-3': 3 }
+
+/** Reads of `HOT_PAIRS`, and two kinds of writes. */
+export function hotKeysAndWrites(name: string, host: string): Target {
+  const reads = Object.keys(HOT_PAIRS).map((key) => ({ path: `get/${key}` }))
+  return { name, host, parts: [...reads, ...WRITES.parts.slice(0, 2)] }
+}
+
 export const LIST: Target = { name: 'GET /', parts: [{ path: '' }] }
