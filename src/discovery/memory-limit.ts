@@ -22,7 +22,7 @@ interface Container {
   readonly resources?: { readonly limits?: { readonly memory?: unknown } }
 }
 
-/** `containers` is the unchecked `spec.containers`. Returns bytes, or `null` without a valid limit. */
+/** Takes the unchecked `spec.containers`. Returns bytes, or `null` without a valid limit. */
 export function memoryLimitOf(containers: unknown): number | null {
   if (!Array.isArray(containers)) return null
   const all: readonly (Container | null)[] = containers

@@ -497,7 +497,7 @@ export class Swim {
     }
   }
 
-  /** The name of this member or a live one that has the address of a seed, or has responded there. */
+  /** The name of the live member, or this one, that has the address or has responded there. */
   #liveAt({ address, responder }: Seed): string | undefined {
     const members = [this.self(), ...this.#context.list.live()]
     return members.find((member) => member.address === address || member.name === responder)?.name

@@ -39,8 +39,8 @@ export interface Settings {
    */
   readonly definitions: string | null
   /**
-   * Shell command that starts the metrics API, or `true` if the cluster has it, as k3d does. `null`:
-   * the autoscaler is not tested.
+   * Shell command that starts the metrics API, or `true` if the cluster has it, as k3d does.
+   * `null`: the autoscaler is not tested.
    */
   readonly metrics: string | null
   /** A storage class for volumes of 1 GiB. `null`: pods with volumes are not tested. */
