@@ -17,8 +17,8 @@ rewrite(
     // Only the starting member makes contact, as if the others did not have its address.
     {
       file: 'membership/swim.ts',
-      find: 'this.#seeds.replace(addresses,',
-      replace: 'this.#seeds.replace(this.joined ? [] : addresses,',
+      find: 'this.#seeds.replace(seeds,',
+      replace: 'this.#seeds.replace(this.joined ? [] : seeds,',
     },
   ],
   'other',
