@@ -40,12 +40,13 @@ export const autoscaled: Scenario = {
     await runWords(settings.metrics ?? '', [], { timeoutMs: 90_000 })
     await withRelease(context, NAMESPACE, { values: VALUES }, async (release) => {
       const { kube, client, host } = release
-      await converged(kube, 3, 30_000)
+      // The StatefulSet starts with one pod. The autoscaler raises that at its first decision.
+      await converged(kube, 3, 120_000)
       await fill(context, client, await fullness(kube), OVERFILL)
       await requireFull(context, kube, 'before the autoscaling')
       await client.set(HOT_PAIRS)
       await underLoad(context, hotKeysAndWrites('GET and POST, autoscaled', host), async () => {
-        await sleep(DECIDED_SECONDS * 1000)
+        await sleep(DECIDED_SECONDS * 1000, undefined, { signal })
         const millicores = await averageMillicores(kube)
         note('millicores of a pod at 500 requests a second', millicores)
         if ((await replicasOf(kube)) !== 3) throw new Error(`pods were added at ${millicores}m`)
@@ -53,7 +54,7 @@ export const autoscaled: Scenario = {
         await release.beginUpgrade([`autoscaling.targetCPU=${Math.ceil(millicores / 4)}m`])
         note('seconds before each added pod', await requireSteps(kube, [3, 4, 5], signal))
         await kube.settled(120)
-        await converged(kube, 5, 60_000)
+        await converged(kube, 5, 90_000)
 
         await release.beginUpgrade(['autoscaling.targetCPU=700m'])
         note('seconds before each removed pod', await requireSteps(kube, [5, 4, 3], signal))

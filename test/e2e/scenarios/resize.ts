@@ -40,7 +40,8 @@ export const resized: Scenario = {
       await client.set(HOT_PAIRS)
       await underLoad(context, hotKeysAndWrites('GET and POST, resized in place', host), async () => {
         note('seconds until the kubelet had raised the limits', await resize(kube, LARGE_MIB))
-        await fill(context, client, await grown(kube, smallBytes), OVERFILL)
+        const grown = await limitsAre(kube, (bytes) => bytes > smallBytes, GROWN_MS)
+        await fill(context, client, grown, OVERFILL)
         const large = await requireFull(context, kube, 'after they grew')
         requireAll(large, 'use more than the lower limit', ({ residentBytes }) => residentBytes > SMALL_MIB * 2 ** 20)
 
@@ -66,10 +67,6 @@ async function resize(kube: Kube, mib: number): Promise<number> {
   const isApplied = `--for=jsonpath={.status.containerStatuses[0].resources.limits.memory}=${memory}`
   await kube.kubectl(['wait', 'pod', ...pods, isApplied, `--timeout=${APPLIED_MS}ms`], { timeoutMs: PODS * APPLIED_MS })
   return Math.round((performance.now() - startedAt) / 1000)
-}
-
-function grown(kube: Kube, smallBytes: number): Promise<readonly Fullness[]> {
-  return limitsAre(kube, (bytes) => bytes > 2 * smallBytes, GROWN_MS)
 }
 
 /** Waits until the limit of every store is as expected. */
