@@ -49,10 +49,9 @@ export class PathCheck {
     return this.#parts.membership.self().meta.withdrawn
   }
 
-  /** The members with which this one exchanges no data, including those that have withdrawn. */
-  get stalled(): string[] {
-    const withdrawn = this.#parts.membership.members().filter(({ state, meta }) => meta.withdrawn && state !== 'left')
-    return [...new Set([...this.#stalled, ...withdrawn.map(({ name }) => name)])].sort()
+  /** The members with which this one exchanges no data, sorted. */
+  get stalled(): readonly string[] {
+    return this.#stalled
   }
 
   /** A description with the stalled members. Empty if there are none. */
@@ -68,7 +67,7 @@ export class PathCheck {
     const { clock, reach } = this.#parts
     if (this.#stalled.length > 0) this.#considerWithdrawal()
     if (clock.now() < this.#nextRoundMs) return
-    if (this.#suspected.length > 0) this.#round(this.#alive())
+    if (this.#suspected.length > 0) this.#round(this.#running())
     else {
       const { unreached } = reach
       if (unreached.length > 0) this.#round(this.#alive().filter(({ name }) => unreached.includes(name)))
@@ -102,10 +101,10 @@ export class PathCheck {
     for (const { name, address } of stalled.filter(({ name }) => !this.#stalled.includes(name)))
       logger.warn({ peer: name, address }, `a member answers probes, but no data gets through: ${CAUSE}`)
     this.#suspected = suspected.map(({ name }) => name)
-    this.#stalled = stalled.map(({ name }) => name)
+    this.#stalled = stalled.map(({ name }) => name).sort()
     this.#nextRoundMs = clock.now() + (suspected.length > stalled.length ? 0 : PATH_CHECK_MS)
-    const passesData = stalled.length > 0 && this.#isMajority(those('all').length + 1)
-    const returns = this.isWithdrawn && (passesData || suspected.length === 0)
+    const passesData = stalled.length > 0 && this.#isMajority(those('all').filter(isAlive).length + 1)
+    const returns = this.isWithdrawn && (passesData || !suspected.some(isAlive))
     if (returns) {
       logger.info({}, 'returning to the cluster: large packets are no longer lost')
       returned()
@@ -129,6 +128,16 @@ export class PathCheck {
   }
 
   #alive(): Member[] {
-    return this.#parts.membership.members().filter(({ state }) => state === 'alive')
+    return this.#parts.membership.members().filter(isAlive)
   }
+
+  /** A member that has withdrawn counts as dead, but is named for as long as it responds. */
+  #running(): Member[] {
+    const hasWithdrawn = ({ name, meta }: Member): boolean => meta.withdrawn && this.#suspected.includes(name)
+    return this.#parts.membership.members().filter((member) => isAlive(member) || hasWithdrawn(member))
+  }
+}
+
+function isAlive({ state }: Member): boolean {
+  return state === 'alive'
 }

@@ -111,6 +111,18 @@ test('idle streams between the others are no proof that they exchange data', () 
   run.close()
 })
 
+test('a member that has withdrawn is no longer named after its end', () => {
+  const run = scene(3, 5)
+  const [one, other, broken] = run.members as Trio
+  for (const member of [one, other]) narrow(run, member, broken)
+  writeFor(run, 40)
+  assert.not.ok(broken.node.ready().ok)
+  run.kill(broken.name)
+  run.clock.advance(30_000)
+  for (const { node } of [one, other]) assert.equal([node.stalledMembers, node.ready().reason], [[], 'ready'])
+  run.close()
+})
+
 test('a member whose streams a firewall blocks is not taken for one with a wrong MTU', () => {
   const run = scene(3, 4)
   const [one, other, blocked] = run.members as Trio
