@@ -59,11 +59,12 @@ import { MAX_NAME_BYTES } from './wire/record-codec.ts'
 
 export type MembershipStats = ReturnType<Swim['stats']>
 
-/** Why two members of a cluster reject each other, as the log and the readiness say it. */
+/** Why two members of a cluster cannot join each other, as the log and the readiness say it. */
 export const DISAGREEMENTS = {
   keys: 'another member has no member key, or other ones',
   sharding: 'another member has another value of unshardedDatabases',
   protocol: `another member runs an incompatible release of Jackdaw: ${MIGRATION_ADVICE}`,
+  path: 'another member probes this one, but its list of members does not arrive: check the MTU of the network',
 } as const
 
 export interface SwimParts {
@@ -108,6 +109,8 @@ export class Swim {
   #packetsRefusedTotal = 0
   /** When a message was last rejected for each of these reasons. */
   readonly #differedMs = { sharding: Number.NEGATIVE_INFINITY, protocol: Number.NEGATIVE_INFINITY }
+  /** When another member has last probed this process. */
+  #probedMs = Number.NEGATIVE_INFINITY
 
   /** Throws a `RangeError` if the name, the generation or the meta does not fit into a record. */
   constructor(parts: SwimParts) {
@@ -143,11 +146,13 @@ export class Swim {
     this.#seeds = new Seeds(random)
   }
 
-  /** Why this member and another one of its cluster have rejected each other in the last 15 s. */
+  /** Why this member and another one of its cluster could not join each other in the last 15 s. */
   get disagreement(): keyof typeof DISAGREEMENTS | null {
     if (this.#parts.keysDiffer?.() === true) return 'keys'
     if (this.#differs('protocol')) return 'protocol'
-    return this.#differs('sharding') ? 'sharding' : null
+    if (this.#differs('sharding')) return 'sharding'
+    // The push of this member was small and has arrived. The response has all members.
+    return !this.joined && this.#context.clock.now() - this.#probedMs < DISAGREEMENT_MS ? 'path' : null
   }
 
   /** Starts probes and gossip, and joins through the seeds. */
@@ -446,13 +451,14 @@ export class Swim {
   }
 
   #respondToPing({ sequence, target, source }: Ping, from: Address): void {
-    const { list, own } = this.#context
+    const { clock, list, own } = this.#context
     const to = { address: from, name: source.name }
     if (!isSameMember(target, own.record)) {
       // The ping was meant for an earlier process.
       if (target.name === own.record.name) this.#sendRecord(to, own.record)
       return
     }
+    this.#probedMs = clock.now()
     const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
     // A prober that is not alive in this member's list must know, so that it can refute this or
     // exit.

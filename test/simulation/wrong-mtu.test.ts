@@ -123,6 +123,21 @@ test('a member that has withdrawn is no longer named after its end', () => {
   run.close()
 })
 
+test('a new member starts no second cache if the list of members is too large to arrive', () => {
+  const run = new Scene({ nodes: 20, seed: 6 })
+  run.kill('jackdaw-19')
+  const others = run.members
+  const broken = run.start('jackdaw-19')
+  for (const member of others) narrow(run, member, broken)
+  run.clock.advance(60_000)
+  assert.equal([broken.node.ready().ok, primaries(broken)], [false, 0])
+  assert.match(broken.node.ready().reason, /MTU/)
+  assert.equal(others[0]?.node.stalledMembers, [broken.name])
+  run.network.joinAll()
+  run.untilReady()
+  run.close()
+})
+
 test('a member whose streams a firewall blocks is not taken for one with a wrong MTU', () => {
   const run = scene(3, 4)
   const [one, other, blocked] = run.members as Trio
