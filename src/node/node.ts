@@ -327,7 +327,7 @@ export class Node {
 
   /**
    * Becomes true with `Replication.hasAssignedCopies`, and stays true until the member stops,
-   * except while it has withdrawn.
+   * except while it has withdrawn or is left out.
    */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const trouble = this.#paths.describe() || this.#reach.describe()
@@ -336,7 +336,12 @@ export class Node {
   }
 
   get #isReady(): boolean {
-    return this.#ready && !this.#paths.isWithdrawn
+    return this.#ready && !this.#paths.isWithdrawn && !this.#isLeftOut
+  }
+
+  /** This member has started alone, and others that cannot reach it have taken over its slots. */
+  get #isLeftOut(): boolean {
+    return this.#reach.isUnreachable && this.#replication.stats().primarySlots === 0
   }
 
   /** Members that answer probes, and get no data through. */

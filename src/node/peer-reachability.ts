@@ -63,6 +63,11 @@ export class PeerReachability {
     return !this.#hasReached && this.#failures.size > 0
   }
 
+  /** Whether streams have failed for 10 s, and no member has ever opened one to this member. */
+  get isUnreachable(): boolean {
+    return !this.#wasReached && this.unreached.length > 0
+  }
+
   /** Live members whose streams have failed for 10 s or longer. */
   get unreached(): string[] {
     return [...this.#failures].filter(([, { reported }]) => reported).map(([name]) => name)

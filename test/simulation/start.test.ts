@@ -119,6 +119,21 @@ test('two members serve without a third one that advertises a wrong address', ()
   run.close()
 })
 
+test('a member with a wrong address that has started alone is not ready once the others have its slots', () => {
+  const run = cluster({ nodes: 3, seed: 1, node: { usesKubernetes: false } })
+  const wrong = run.start('jackdaw-0', { advertised: WRONG[0] as string })
+  run.untilReady(60_000)
+  const healthy = [run.start('jackdaw-1'), run.start('jackdaw-2')] as const
+  run.clock.advance(90_000)
+  for (let second = 0; second < 60; second++) {
+    assert.not.ok(wrong.node.ready().ok)
+    run.clock.advance(1000)
+  }
+  assert.match(wrong.node.ready().reason, 'no member reaches this one at its advertised address')
+  assertRoundTrip(run, healthy[0], healthy[1])
+  run.close()
+})
+
 test('a member starts alone once the only other one, which it never reached, has ended', () => {
   const run = cluster({ nodes: 2, seed: 1, node: { usesKubernetes: false } })
   run.start('jackdaw-0', { advertised: WRONG[0] as string })
