@@ -14,10 +14,6 @@ function subcommands(container: string, names: string): string[] {
 
 /** The commands of the features that are left out on purpose. */
 const FEATURES: Readonly<Record<string, readonly string[]>> = {
-  'consumer groups': [
-    ...words('xack xackdel xautoclaim xclaim xpending xreadgroup'),
-    ...subcommands('xgroup', 'create createconsumer delconsumer destroy help setid'),
-  ],
   'geo commands': words(`
     geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
   `),
@@ -36,7 +32,7 @@ const NAMES: ReadonlySet<string> = new Set([
   ...words(`
     @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
     clusterscan delex digest failover hgetdel migrate msetex pfdebug pfselftest psync replconf restore-asking sflush
-    slaveof stralgo sync trimslots waitaof xcfgset xdelex xsetid
+    slaveof stralgo sync trimslots waitaof xackdel xcfgset xdelex
   `),
   ...subcommands('client', 'import-source'),
   ...subcommands(
@@ -50,7 +46,6 @@ const NAMES: ReadonlySet<string> = new Set([
   ...subcommands('hotkeys', 'get help reset start stop'),
   ...subcommands('latency', 'doctor graph'),
   ...subcommands('script', 'debug show'),
-  ...subcommands('xinfo', 'consumers groups help stream'),
 ])
 
 /** Commands of modules have a dot, as in `json.get`. */
@@ -63,7 +58,7 @@ export function isForeignName(name: string): boolean {
 
 /**
  * A sentence for the error of an unknown command, or `null` if Redis does not know it either.
- * `name` is in lower case: `xgroup`, `cluster|meet`.
+ * `name` is in lower case: `geoadd`, `cluster|meet`.
  */
 export function whyUnsupported(name: string): string | null {
   if (!isForeignName(name)) return null

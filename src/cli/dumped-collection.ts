@@ -6,9 +6,10 @@
 import { type Argument, type JackdawClient, ServerError } from '../client/index.ts'
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import { SeededRandom, shuffle } from '../lib/random.ts'
+import { formatStreamId, STREAM_ID_BYTES } from '../model/stream-id.ts'
 import { readIntset, readListpack, readZiplist, readZipmap } from '../rdb/compact-lists.ts'
 import { crc64 } from '../rdb/crc64.ts'
-import { readStream, STREAM_TYPES, type StreamId } from '../rdb/stream.ts'
+import { readStream, STREAM_TYPES, type StreamEnd, type StreamEntry, type StreamGroup } from '../rdb/stream.ts'
 import { readLength, readString } from '../rdb/strings.ts'
 import type { DumpEntry } from './dump-line.ts'
 import { isTooLarge } from './foreign-server.ts'
@@ -156,32 +157,55 @@ export function isStream(dumped: Buffer): boolean {
   return STREAM_TYPES.includes(dumped[0] ?? -1)
 }
 
-/**
- * Returns the number of consumer groups, which are left out. Throws `MalformedError` before
- * anything is changed.
- */
-export async function storeStream(client: JackdawClient, entry: DumpEntry): Promise<number> {
+/** Throws `MalformedError` before anything is changed. Consumers count as seen just now. */
+export async function storeStream(client: JackdawClient, entry: DumpEntry): Promise<void> {
   const { key, value } = entry
-  const idOf = ({ ms, sequence }: StreamId): string => `${ms}-${sequence}`
   const read = (): ReturnType<typeof readStream> => readStream(readerOf(value), value[0] as number)
   checkSum(value)
-  let lastEntry = '0-0'
   const checked = read()
   let next = checked.next()
-  for (; !next.done; next = checked.next()) lastEntry = idOf(next.value)
-  const { last, groups } = next.value
-  const commands = function* (): Generator<Words, void, undefined> {
-    for (const one of read()) yield ['XADD', key, idOf(one), ...one.fields]
-    if (lastEntry !== '0-0' && lastEntry === idOf(last)) return
-    // Only a deleted entry leaves its ID behind, or a stream without entries.
-    const id = idOf(last) === '0-0' ? '0-1' : idOf(last)
-    yield* [
-      ['XADD', key, id, '', ''],
-      ['XDEL', key, id],
-    ]
+  while (!next.done) next = checked.next()
+  await replace(client, key, partsOf(streamCommands(key, read(), next.value)), (part) => sendPart(client, entry, part))
+}
+
+function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: StreamEnd): Generator<Words> {
+  const allPending = end.groups.flatMap(({ consumers }) => consumers.flatMap(({ pending }) => pending))
+  const pendingIds = allPending.map(({ id }) => id).sort((a, b) => b.compare(a))
+  // Only an entry that exists can be claimed. So a deleted one that is pending gets a placeholder.
+  const placeholders: string[] = []
+  let last: Buffer = Buffer.alloc(STREAM_ID_BYTES)
+  const addPlaceholders = function* (before: Buffer | null): Generator<Words> {
+    while (pendingIds.length > 0 && (before === null || before.compare(pendingIds.at(-1) as Buffer) > 0)) {
+      const id = pendingIds.pop() as Buffer
+      if (id.compare(last) <= 0) continue
+      last = id
+      placeholders.push(formatStreamId(id))
+      yield ['XADD', key, formatStreamId(id), '', '']
+    }
   }
-  await replace(client, key, partsOf(commands()), (part) => sendPart(client, entry, part))
-  return groups
+  for (const { id, fields } of entries) {
+    yield* addPlaceholders(id)
+    last = id
+    yield ['XADD', key, formatStreamId(id), ...fields]
+  }
+  yield* addPlaceholders(null)
+  if (formatStreamId(last) === '0-0') yield ['XADD', key, 'MAXLEN', '0', '0-1', '', '']
+  for (const group of end.groups) yield* groupCommands(key, group)
+  for (const id of placeholders) yield ['XDEL', key, id]
+  // Servers before Redis 7.0 have no counters, and only groups need them.
+  const counters = ['ENTRIESADDED', String(end.entriesAdded), 'MAXDELETEDID', formatStreamId(end.maxDeletedId)]
+  yield ['XSETID', key, formatStreamId(end.lastId), ...(end.groups.length > 0 ? counters : [])]
+}
+
+function* groupCommands(key: Buffer, { name, lastId, entriesRead, consumers }: StreamGroup): Generator<Words> {
+  yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), 'ENTRIESREAD', String(entriesRead ?? -1)]
+  for (const consumer of consumers) {
+    yield ['XGROUP', 'CREATECONSUMER', key, name, consumer.name]
+    for (const { id, deliveredMs, deliveries } of consumer.pending) {
+      const options = ['TIME', String(deliveredMs), 'RETRYCOUNT', String(deliveries), 'FORCE', 'JUSTID']
+      yield ['XCLAIM', key, name, consumer.name, '0', formatStreamId(id), ...options]
+    }
+  }
 }
 
 /** Deletes the key and stores the parts. If one of them fails, deletes the key again. */

@@ -147,8 +147,8 @@ async function storeDump(client: JackdawClient, entry: DumpEntry): Promise<Outco
     if (!isUnreadableDump(error) && !isTooLarge(error)) throw error
   }
   if (isStream(value)) {
-    const groups = await storeStream(client, entry)
-    return groups === 0 ? STORED : { isStored: true, loss: `stored without its consumer groups: ${groups}` }
+    await storeStream(client, entry)
+    return STORED
   }
   if (!isCollection(value)) return { isStored: false, loss: `not stored, because it is ${typeNameOf(value)}` }
   const { stored, expiring } = await storeByItems(client, entry)

@@ -17,9 +17,10 @@ import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
 import { SORTED_SET_COMMANDS, type SortedSetCommand } from './sorted-sets.ts'
 import { STREAM_COMMANDS, type StreamCommand } from './streams/entry-commands.ts'
+import { GROUP_COMMANDS, type GroupCommand } from './streams/group-commands.ts'
 
 /** The first byte of a command. The groups have no value in common. */
-export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand | StreamCommand
+export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand | StreamCommand | GroupCommand
 
 const COMMANDS: readonly (CollectionCommand | undefined)[] = Array.from(
   { length: 256 },
@@ -28,7 +29,8 @@ const COMMANDS: readonly (CollectionCommand | undefined)[] = Array.from(
     SET_COMMANDS[code] ??
     LIST_COMMANDS[code] ??
     SORTED_SET_COMMANDS[code] ??
-    STREAM_COMMANDS[code],
+    STREAM_COMMANDS[code] ??
+    GROUP_COMMANDS[code],
 )
 
 /** Whether the command with this code can change a collection. */

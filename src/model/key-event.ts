@@ -99,6 +99,14 @@ export const EventCode = codes('EventCode', {
   StreamTrim: 52,
   StreamDelete: 53,
   HyperLogLogAdd: 54,
+  StreamSetId: 55,
+  StreamCreateGroup: 56,
+  StreamSetGroupId: 57,
+  StreamDestroyGroup: 58,
+  StreamCreateConsumer: 59,
+  StreamDeleteConsumer: 60,
+  /** Only pending entries and the times of consumers have changed. */
+  StreamDelivery: 61,
   /** The key is a prefix, and older entries of all keys with it were removed. */
   Invalidated: 127,
 })
@@ -166,6 +174,13 @@ const EVENTS = tableOf(EventCode, {
   StreamTrim: event('set', 'txtrim'),
   StreamDelete: event('set', 'txdel'),
   HyperLogLogAdd: event('set', '$pfadd'),
+  StreamSetId: event('set', 'txsetid'),
+  StreamCreateGroup: event('set', 'txgroup-create'),
+  StreamSetGroupId: event('set', 'txgroup-setid'),
+  StreamDestroyGroup: event('set', 'txgroup-destroy'),
+  StreamCreateConsumer: event('set', 'txgroup-createconsumer'),
+  StreamDeleteConsumer: event('set', 'txgroup-delconsumer'),
+  StreamDelivery: event('set'),
   Invalidated: undefined,
 })
 const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })

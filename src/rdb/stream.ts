@@ -2,12 +2,16 @@
  * Streams in the format of Redis (`rdb.c`, `t_stream.c`), for DUMP and RDB files:
  *
  *     stream    number of nodes x (ID | listpack) | number of entries | last ID |
- *               from version 2 on: 5 further numbers | number of consumer groups | ...
+ *               from version 2 on: first ID, highest deleted ID, entries added | number x group
+ *     group     name | last ID | from version 2 on: entries read | number x pending entry |
+ *               number x consumer | from version 5 on: number x ID without a consumer
+ *     pending   ID in 16 bytes | time of the delivery | deliveries
+ *     consumer  name | time seen | from version 3 on: time active | number x ID in 16 bytes
  *     listpack  entries | deleted entries | number of common fields | these fields | 0 | entries
  *     entry     flags | ms and sequence number, relative to the node | values of the common
  *               fields, or the number of fields and each with its value | number of its parts
  */
-import { type ByteReader, type ByteWriter, MalformedError } from '../lib/bytes.ts'
+import { type ByteReader, type ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import { listpackOf, readListpack } from './compact-lists.ts'
 import { readLength, readLongLength, readString, writeLength, writeRdbString } from './strings.ts'
 
@@ -19,20 +23,43 @@ const ID_BYTES = 16
 const DELETED = 1n
 const COMMON_FIELDS = 2n
 
-export interface StreamId {
-  readonly ms: bigint
-  readonly sequence: bigint
-}
-
-export interface StreamEntry extends StreamId {
+/** All IDs have 16 bytes. */
+export interface StreamEntry {
+  readonly id: Buffer
   /** Fields and values alternate. */
   readonly fields: readonly Buffer[]
 }
 
-export interface StreamEnd {
+export interface PendingEntry {
+  readonly id: Buffer
+  readonly deliveredMs: number
+  readonly deliveries: number
+}
+
+export interface StreamConsumer {
+  readonly name: Buffer
+  readonly seenMs: number
+  readonly activeMs: number
+  readonly pending: readonly PendingEntry[]
+}
+
+export interface StreamGroup {
+  readonly name: Buffer
+  readonly lastId: Buffer
+  /** -1 if it is not known. `null` in version 1, which does not have it. */
+  readonly entriesRead: number | null
+  readonly consumers: readonly StreamConsumer[]
+}
+
+export interface StreamCounters {
   /** The highest ID so far, also of deleted entries. */
-  readonly last: StreamId
-  readonly groups: number
+  readonly lastId: Buffer
+  readonly maxDeletedId: Buffer
+  readonly entriesAdded: number
+}
+
+export interface StreamEnd extends StreamCounters {
+  readonly groups: readonly StreamGroup[]
 }
 
 /** Both functions throw if a value is too large. They are called before memory is allocated. */
@@ -42,14 +69,15 @@ export interface StreamLimits {
 }
 
 /**
- * Reads a stream of one of `STREAM_TYPES`, and stops before its first consumer group. Throws
+ * Reads a stream of one of `STREAM_TYPES`, up to the end of its consumer groups. Throws
  * `MalformedError`. Does not check the order of the IDs.
  */
 export function* readStream(
   reader: ByteReader,
   type: number,
-  { allowBytes, allowItem }: StreamLimits = { allowBytes: () => {}, allowItem: () => {} },
+  limits: StreamLimits = { allowBytes: () => {}, allowItem: () => {} },
 ): Generator<StreamEntry, StreamEnd, undefined> {
+  const { allowBytes, allowItem } = limits
   for (let nodes = readLength(reader); nodes > 0; nodes--) {
     const id = readString(reader, allowBytes)
     if (id.length !== ID_BYTES) throw new MalformedError('a node of a stream has no ID')
@@ -60,10 +88,83 @@ export function* readStream(
     })
     yield* entriesOf(id, words, allowBytes)
   }
-  readLength(reader)
-  const last = { ms: readLongLength(reader), sequence: readLongLength(reader) }
-  for (let left = type === STREAM_TYPES[0] ? 0 : 5; left > 0; left--) readLength(reader)
-  return { last, groups: readLength(reader) }
+  const version = STREAM_TYPES.indexOf(type) + 1
+  const length = readCount(reader)
+  const lastId = readId(reader)
+  if (version > 1) readId(reader)
+  const maxDeletedId = version > 1 ? readId(reader) : idOf(0n, 0n)
+  const entriesAdded = version > 1 ? readCount(reader) : length
+  return {
+    lastId,
+    maxDeletedId,
+    entriesAdded,
+    groups: readAll(reader, limits, () => readGroup(reader, version, limits)),
+  }
+}
+
+function readGroup(reader: ByteReader, version: number, limits: StreamLimits): StreamGroup {
+  const name = readString(reader, limits.allowBytes)
+  const lastId = readId(reader)
+  const entriesRead = version > 1 ? readCount(reader) : null
+  const unowned = new Map<string, PendingEntry>()
+  readAll(reader, limits, () => {
+    const id = reader.raw(ID_BYTES)
+    unowned.set(id.toString('latin1'), { id, deliveredMs: readTime(reader), deliveries: readCount(reader) })
+  })
+  const takePending = (): PendingEntry => {
+    const id = reader.raw(ID_BYTES).toString('latin1')
+    const pending = unowned.get(id)
+    if (pending === undefined) throw new MalformedError('a consumer has an entry that is not pending in its group')
+    unowned.delete(id)
+    return pending
+  }
+  const consumers = readAll(reader, limits, () => {
+    const name = readString(reader, limits.allowBytes)
+    const seenMs = readTime(reader)
+    return {
+      name,
+      seenMs,
+      activeMs: version > 2 ? readTime(reader) : seenMs,
+      pending: readAll(reader, limits, takePending),
+    }
+  })
+  // Entries that a consumer has given back stay pending, for a consumer without a name.
+  const returned = version > 4 ? readAll(reader, limits, takePending) : []
+  if (returned.length > 0) consumers.push({ name: NO_BYTES, seenMs: 0, activeMs: -1, pending: returned })
+  if (unowned.size > 0) throw new MalformedError('a pending entry has no consumer')
+  return { name, lastId, entriesRead, consumers }
+}
+
+/** Reads a number, and that many parts. */
+function readAll<T>(reader: ByteReader, { allowItem }: StreamLimits, read: () => T): T[] {
+  const parts: T[] = []
+  for (let left = readLength(reader); left > 0; left--) {
+    allowItem()
+    parts.push(read())
+  }
+  return parts
+}
+
+function readId(reader: ByteReader): Buffer {
+  return idOf(readLongLength(reader), readLongLength(reader))
+}
+
+function readCount(reader: ByteReader): number {
+  return safeNumber(BigInt.asIntN(64, readLongLength(reader)))
+}
+
+function readTime(reader: ByteReader): number {
+  return safeNumber(reader.buffer.readBigInt64LE(reader.skip(8)))
+}
+
+function safeNumber(value: bigint): number {
+  return Math.max(-1, Math.min(Number.MAX_SAFE_INTEGER, Number(value)))
+}
+
+function idOf(ms: bigint, sequence: bigint): Buffer {
+  const id = Buffer.allocUnsafe(ID_BYTES)
+  id.writeBigUInt64BE(sequence, id.writeBigUInt64BE(ms))
+  return id
 }
 
 function* entriesOf(
@@ -96,7 +197,7 @@ function* entriesOf(
     if ((flags & DELETED) !== 0n) continue
     if (own.length === 0) throw new MalformedError('an entry of a stream has no fields')
     if (hasCommon) allowBytes(commonBytes)
-    yield { ms, sequence, fields: hasCommon ? own.flatMap((value, i) => [common[i] as Buffer, value]) : own }
+    yield { id: idOf(ms, sequence), fields: hasCommon ? own.flatMap((value, i) => [common[i] as Buffer, value]) : own }
   }
 }
 
@@ -109,10 +210,51 @@ export function writeStreamNode(writer: ByteWriter, id: Buffer, fields: readonly
   writeRdbString(writer, listpackOf([1, 0, names.length, ...names, 0, ...entry]))
 }
 
-/** Writes what follows the nodes of a stream of version 1. `lastId` has 16 bytes. */
-export function writeStreamEnd(writer: ByteWriter, entries: number, lastId: Buffer): void {
-  writeLength(writer, entries)
-  writeLength(writer, lastId.readBigUInt64BE(0))
-  writeLength(writer, lastId.readBigUInt64BE(8))
-  writeLength(writer, 0)
+/**
+ * Writes what follows the nodes, up to the number of groups. With groups, the stream has version 2,
+ * which has the counters for their lag. Else it has version 1.
+ */
+export function writeStreamEnd(
+  writer: ByteWriter,
+  stream: StreamCounters & { readonly length: number; readonly groups: number },
+  firstId: Buffer,
+): void {
+  writeLength(writer, stream.length)
+  writeId(writer, stream.lastId)
+  if (stream.groups > 0) {
+    writeId(writer, firstId)
+    writeId(writer, stream.maxDeletedId)
+    writeLength(writer, stream.entriesAdded)
+  }
+  writeLength(writer, stream.groups)
+}
+
+/** Writes a group of version 2, up to the number of its pending entries. */
+export function writeGroupStart(writer: ByteWriter, group: Omit<StreamGroup, 'consumers'>, pending: number): void {
+  writeRdbString(writer, group.name)
+  writeId(writer, group.lastId)
+  writeLength(writer, BigInt.asUintN(64, BigInt(group.entriesRead ?? -1)))
+  writeLength(writer, pending)
+}
+
+export function writePendingEntry(writer: ByteWriter, { id, deliveredMs, deliveries }: PendingEntry): void {
+  writeTime(writer.raw(id), deliveredMs)
+  writeLength(writer, BigInt.asUintN(64, BigInt(deliveries)))
+}
+
+/** Writes a consumer of version 2, up to the number of its pending entries. */
+export function writeConsumerStart(writer: ByteWriter, name: Buffer, seenMs: number, pending: number): void {
+  writeRdbString(writer, name)
+  writeTime(writer, seenMs)
+  writeLength(writer, pending)
+}
+
+function writeId(writer: ByteWriter, id: Buffer): void {
+  writeLength(writer, id.readBigUInt64BE(0))
+  writeLength(writer, id.readBigUInt64BE(8))
+}
+
+function writeTime(writer: ByteWriter, ms: number): void {
+  const at = writer.claim(8)
+  writer.buffer.writeBigInt64LE(BigInt(ms), at)
 }

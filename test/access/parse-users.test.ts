@@ -89,13 +89,13 @@ test('blank lines and comments are ignored', () => {
 
 test('rules of Redis and Valkey that Jackdaw does not have allow nothing, and are named in one warning', () => {
   const warnings: string[] = []
-  const rules = 'on alldbs ~a +get -migrate (~* +@all) +select|0 +json.get +@search +xinfo|stream'
+  const rules = 'on alldbs ~a +get -migrate (~* +@all) +select|0 +json.get +@search +function|list'
   const [user] = parseUsers(`\nuser someone ${rules}`, INDEX, (warning) => warnings.push(warning))
   assert.equal(user?.rules, userWith('on ~a +get').rules)
   assert.is(warnings.length, 1)
   assert.match(
     warnings.join(),
-    /^line 2: .*: -migrate, selectors, \+select\|0, \+json.get, \+@search, \+xinfo\|stream$/,
+    /^line 2: .*: -migrate, selectors, \+select\|0, \+json.get, \+@search, \+function\|list$/,
   )
 })
 

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util'
 import { Processes } from '../support/processes.ts'
 
 const UNITS =
-  'type/string type/incr type/list type/list-2 type/list-3 type/set type/hash type/zset sort dump bitops bitfield keyspace expire scan protocol multi quit pubsub tracking info querybuf introspection scripting'.split(
+  'type/string type/incr type/list type/list-2 type/list-3 type/set type/hash type/zset type/stream type/stream-cgroups sort dump bitops bitfield keyspace expire scan protocol multi quit pubsub tracking info querybuf introspection scripting'.split(
     ' ',
   )
 const KNOWN_FAILURES = new URL('known-failures.md', import.meta.url)
@@ -28,8 +28,6 @@ const SKIPPED = [
   // Scripts that run until SCRIPT KILL, and a user that stays logged in.
   '/.*(SCRIPT KILL|[Tt]imedout|SHUTDOWN NOSAVE).*',
   'Script ACL check',
-  // There are no consumer groups, and the test leaves its subscriber behind.
-  'Keyspace notifications: stream events test',
   // Scripts end after 500 ms, and this one needs more on a busy machine.
   'EVAL - cmsgpack pack/unpack smoke test',
 ]
@@ -55,6 +53,8 @@ const PATCHES: readonly (readonly [file: string, from: string, to: string])[] = 
   ['tests/unit/type/hash.tcl', 'r config set', 'config_set'],
   ['tests/unit/keyspace.tcl', 'r config set', 'config_set'],
   ['tests/unit/type/zset.tcl', 'r config set ', 'config_set '],
+  ['tests/unit/type/stream.tcl', 'r config set stream-', 'config_set stream-'],
+  ['tests/unit/type/stream-cgroups.tcl', 'r config set stream-', 'config_set stream-'],
   ['tests/unit/querybuf.tcl', '    r config set hz 100', ''],
   // Without the same tests for functions.
   ['tests/unit/scripting.tcl', 'foreach is_eval {0 1}', 'foreach is_eval {1}'],

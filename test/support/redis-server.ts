@@ -25,7 +25,7 @@ export class RedisServer {
   /** Ends the server if the test process exits. */
   readonly #kill = (): void => void this.#process.kill('SIGKILL')
 
-  private constructor(directory: string, changes: Readonly<Record<string, string>>) {
+  private constructor(directory: string, changes: Readonly<Record<string, string>>, program: string) {
     this.#directory = directory
     this.path = join(directory, 'socket')
     const settings = {
@@ -38,13 +38,16 @@ export class RedisServer {
       ...changes,
     }
     const options = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value])
-    this.#process = spawn('redis-server', options, { stdio: 'ignore' })
+    this.#process = spawn(program, options, { stdio: 'ignore' })
     process.once('exit', this.#kill)
   }
 
   /** `changes` are further settings, by their names in redis.conf. */
-  static async start(changes: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
-    const server = new RedisServer(mkdtempSync(join(tmpdir(), 'jackdaw-redis-')), changes)
+  static async start(
+    changes: Readonly<Record<string, string>> = {},
+    program: string = 'redis-server',
+  ): Promise<RedisServer> {
+    const server = new RedisServer(mkdtempSync(join(tmpdir(), 'jackdaw-redis-')), changes, program)
     const deadline = performance.now() + PATIENCE_MS
     while (!(await answers(server.path))) {
       if (performance.now() > deadline || server.#process.exitCode !== null) {

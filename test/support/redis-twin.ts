@@ -29,8 +29,8 @@ export class RedisTwin {
     this.ours = ours
   }
 
-  static async start(protocol: 2 | 3 = 2): Promise<RedisTwin> {
-    const redis = await RedisServer.start()
+  static async start(protocol: 2 | 3 = 2, program?: string): Promise<RedisTwin> {
+    const redis = await RedisServer.start({}, program)
     const server = respClient({ cache: localCache().cache })
     const port = await server.listen('127.0.0.1', 0)
     const theirs = await RawClient.connect({ path: redis.path })
@@ -60,8 +60,8 @@ export class RedisTwin {
   }
 
   /** Sends one command for each line, with words between spaces. */
-  async runLines(lines: string): Promise<void> {
-    for (const line of lines.trim().split('\n')) await this.run([line.trim().split(' ')])
+  async runLines(lines: string, alike?: Alike): Promise<void> {
+    for (const line of lines.trim().split('\n')) await this.run([line.trim().split(' ')], alike)
   }
 
   async close(): Promise<void> {

@@ -5,6 +5,7 @@
  *
  * A trim is three arguments: a `TrimBy`, its threshold, and the most entries to remove.
  */
+import { MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
@@ -35,15 +36,60 @@ export const StreamCommand = codes('StreamCommand', {
   ReverseRange: 116,
   /** Returns the highest ID so far. */
   LastId: 117,
-  /** Creates a stream: the highest ID so far, and all entries in order. */
-  Create: 118,
+  /** Sets the highest ID so far, the highest deleted ID unless 0-0, the added entries unless -1. */
+  SetId: 118,
+  /**
+   * Returns the highest ID so far, the highest deleted ID and the first ID, and the numbers of
+   * entries, nodes, entries ever added and groups.
+   */
+  Describe: 119,
 })
 export type StreamCommand = CodeOf<typeof StreamCommand>
 
 /** A trim keeps a number of entries, or those from an ID on. */
 export const TrimBy = codes('TrimBy', { Length: 0, Id: 1 })
 
+/** Why a command has done nothing. Redis has other texts for each command, so these are no errors. */
+export const StreamRefusal = codes('StreamRefusal', {
+  NoStream: 1,
+  NoGroup: 2,
+  GroupExists: 3,
+  BelowDeletedId: 4,
+  BelowLastEntry: 5,
+  BelowLength: 6,
+})
+export type StreamRefusal = CodeOf<typeof StreamRefusal>
+
+/**
+ * A stream with groups takes a new entry only if it has this share of its size left for pending
+ * entries. Otherwise nobody could read a stream in a full store, and it would stay full.
+ */
+const PENDING_SHARE = 1 / 64
+
+/** Above every number of items. */
+const REFUSED = 2 ** 31
+
 const stream = new Stream()
+
+/** The refusal that the `count` of a command stands for, or `null`. */
+export function refusalOf({ count }: { readonly count: number }): StreamRefusal | null {
+  return count > REFUSED ? ((count - REFUSED) as StreamRefusal) : null
+}
+
+export function refuse(call: Call, refusal: StreamRefusal): null {
+  call.count = REFUSED + refusal
+  return null
+}
+
+/** Returns an argument that must be an ID. */
+export function idFrom(argument: Buffer): Buffer {
+  if (argument.length !== STREAM_ID_BYTES) throw new MalformedError('expected an ID')
+  return argument
+}
+
+export function addNumbers({ results }: Call, ...numbers: readonly number[]): void {
+  for (const number of numbers) writeString(results, Buffer.from(String(number)))
+}
 
 /** Completes the given ID, which must be above `last`. */
 function idAfter(last: Buffer, given: Buffer, nowMs: number): Buffer | ErrorCode {
@@ -81,9 +127,11 @@ function add(call: Call): ErrorCode | null {
     plainBytes -= freed.plainBytes
   }
   if (plainBytes > MAX_PLAIN_BYTES) return 'COLLECTION_TOO_LARGE'
+  if (stream.groups > 0 && removed === 0 && collection.isLarge) bytes += Math.floor(collection.content * PENDING_SHARE)
   collection.edit(collection.length === 0 ? 2 : 1, bytes)
   stream.removeFirst(removed)
   if (isKept) stream.append(id, fields)
+  else stream.entriesAdded++
   id.copy(stream.lastId)
   stream.save()
   if (trimmed > 0) call.event = EventCode.StreamAddAndTrim
@@ -163,23 +211,29 @@ function rangeRow(isReversed: boolean): CollectionCommand {
   })
 }
 
-function create(call: Call): ErrorCode | null {
+function setId(call: Call): null {
   const { args, collection } = call
-  const last = args.bytes()
-  if (collection.length > 0 || last.length !== STREAM_ID_BYTES) return 'INTERNAL'
-  const entries = args.count() >>> 1
-  collection.edit(1 + entries, HEAD_BYTES + entries * mostBytesOf(0) + mostBytesOf(args.remainingBytes))
+  const [lastId, maxDeletedId] = [idFrom(args.bytes()), idFrom(args.bytes())]
+  const entriesAdded = args.integer()
+  if (collection.length === 0) return refuse(call, StreamRefusal.NoStream)
   stream.open(collection)
-  for (let previous = LOWEST_ID; args.hasMore; ) {
-    const id = args.bytes()
-    if (id.length !== STREAM_ID_BYTES || id.compare(previous) <= 0 || id.compare(last) > 0) return 'INTERNAL'
-    stream.append(id, args.bytes())
-    previous = id
-  }
-  if (stream.plainBytes > MAX_PLAIN_BYTES) return 'COLLECTION_TOO_LARGE'
-  last.copy(stream.lastId)
+  if (compareIds(lastId, stream.maxDeletedId) < 0) return refuse(call, StreamRefusal.BelowDeletedId)
+  if (stream.seekAfter(lastId)) return refuse(call, StreamRefusal.BelowLastEntry)
+  if (entriesAdded >= 0 && entriesAdded < stream.length) return refuse(call, StreamRefusal.BelowLength)
+  collection.edit(0, 0)
+  lastId.copy(stream.lastId)
+  if (compareIds(maxDeletedId, LOWEST_ID) > 0) maxDeletedId.copy(stream.maxDeletedId)
+  if (entriesAdded >= 0) stream.entriesAdded = entriesAdded
   stream.save()
   call.changed = true
+  return null
+}
+
+function describe(call: Call): null {
+  if (call.collection.length === 0) return refuse(call, StreamRefusal.NoStream)
+  const { lastId, maxDeletedId, entry } = stream.open(call.collection)
+  for (const id of [lastId, maxDeletedId, stream.first() ? entry.id : LOWEST_ID]) writeString(call.results, id)
+  addNumbers(call, stream.length, stream.nodes, stream.entriesAdded, stream.groups)
   return null
 }
 
@@ -198,5 +252,6 @@ export const STREAM_COMMANDS = tableOf(StreamCommand, {
     writeString(call.results, stream.open(call.collection).lastId)
     return null
   }),
-  Create: writeRow(ValueKind.Stream, EventCode.StreamAdd, create),
+  SetId: writeRow(ValueKind.Stream, EventCode.StreamSetId, setId),
+  Describe: readRow(ValueKind.Stream, describe),
 })

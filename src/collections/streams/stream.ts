@@ -2,20 +2,23 @@
  * Stream: the entries of a stream in a collection. Its items are in the order of their keys, whose
  * first byte is a `Section`.
  *
- *     head   no further key   highest ID so far | u32 entries | u32 sum of their plain sizes
- *     node   base ID          see `node.ts`
+ *     Head   no further key   highest ID so far | highest deleted ID | f64 entries ever added |
+ *                             u32 entries | u32 their plain sizes | u32 groups | u48 next number
+ *     ...    see `groups.ts`
+ *     Node   base ID          see `node.ts`
  *
  * Because of the head, a stream without entries still exists, as in Redis, and never repeats an ID.
  * Methods that change the stream must follow `Collection.edit`, and `save` must follow them.
  */
-import { ByteWriter, compareBytes } from '../../lib/bytes.ts'
-import { codes } from '../../lib/codes.ts'
+import { ByteReader, ByteWriter, compareBytes, copyBytes } from '../../lib/bytes.ts'
+import { type CodeOf, codes } from '../../lib/codes.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
 import { type Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
 import { writeString } from '../item-encoding.ts'
 import { plainBytesOf, StreamNode, writeNode } from './node.ts'
 
-const Section = codes('Section', { Head: 0, Node: 255 })
+export const Section = codes('Section', { Head: 0, Group: 1, Name: 2, Consumer: 3, Pending: 4, Owned: 5, Node: 255 })
+export type Section = CodeOf<typeof Section>
 
 /**
  * The limit for the plain sizes of all entries. Replies and exports repeat the names in each entry,
@@ -23,10 +26,12 @@ const Section = codes('Section', { Head: 0, Node: 255 })
  */
 export const MAX_PLAIN_BYTES: number = MAX_COLLECTION_BYTES - 2 * 1024 * 1024
 /** At least the size of the head as an item. */
-export const HEAD_BYTES = 32
+export const HEAD_BYTES = 64
 export const LOWEST_ID: Buffer = Buffer.alloc(STREAM_ID_BYTES)
 
 const HEAD_KEY = Buffer.of(Section.Head)
+const EMPTY_HEAD = Buffer.alloc(HEAD_BYTES)
+const head = new ByteReader(EMPTY_HEAD)
 const nodeKey = Buffer.alloc(1 + STREAM_ID_BYTES, Section.Node)
 const value = ByteWriter.scratch()
 const item = ByteWriter.scratch()
@@ -36,18 +41,28 @@ export class Stream {
   readonly entry: StreamNode = new StreamNode()
   /** The highest ID so far. */
   readonly lastId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
+  /** The highest ID that was deleted, other than by a trim. */
+  readonly maxDeletedId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
+  entriesAdded = 0
   length = 0
   plainBytes = 0
+  groups = 0
+  /** For the next group or consumer. */
+  nextNumber = 0
   collection!: Collection
 
   open(collection: Collection): this {
     const { buffer, items } = collection
-    const exists = items.first()
+    if (items.first()) head.over(buffer, items.valueStart, items.valueEnd)
+    else head.over(EMPTY_HEAD, 0, HEAD_BYTES)
     this.collection = collection
-    if (exists) buffer.copy(this.lastId, 0, items.valueStart, items.valueStart + STREAM_ID_BYTES)
-    else this.lastId.fill(0)
-    this.length = exists ? buffer.readUInt32BE(items.valueStart + STREAM_ID_BYTES) : 0
-    this.plainBytes = exists ? buffer.readUInt32BE(items.valueStart + STREAM_ID_BYTES + 4) : 0
+    copyBytes(head.buffer, head.skip(STREAM_ID_BYTES), head.at, this.lastId, 0)
+    copyBytes(head.buffer, head.skip(STREAM_ID_BYTES), head.at, this.maxDeletedId, 0)
+    this.entriesAdded = head.f64()
+    this.length = head.u32()
+    this.plainBytes = head.u32()
+    this.groups = head.u32()
+    this.nextNumber = head.u48()
     return this
   }
 
@@ -55,10 +70,16 @@ export class Stream {
   save(): void {
     const { items } = this.collection
     value.reset()
-    value.raw(this.lastId).u32(this.length).u32(this.plainBytes)
+    value.raw(this.lastId).raw(this.maxDeletedId).f64(this.entriesAdded)
+    value.u32(this.length).u32(this.plainBytes).u32(this.groups).u48(this.nextNumber)
     encodeItem(HEAD_KEY)
     if (items.first() && this.#section === Section.Head) items.replace(item.buffer, 0, item.length)
     else items.insert(item.buffer, 0, item.length)
+  }
+
+  /** O(leaves). Moves the cursor. */
+  get nodes(): number {
+    return this.first() ? this.collection.length - this.collection.items.index : 0
   }
 
   first(): boolean {
@@ -70,6 +91,10 @@ export class Stream {
     if (!this.#seekNode(id) && !this.#nextNode()) return false
     while (this.next()) if (compareIds(this.entry.id, id) >= 0) return true
     return false
+  }
+
+  seekAfter(id: Buffer): boolean {
+    return this.seek(id) && (compareIds(this.entry.id, id) > 0 || this.next())
   }
 
   /** Moves to the entry with this ID, if there is one. */
@@ -110,11 +135,13 @@ export class Stream {
       item.recycle()
     }
     this.length++
+    this.entriesAdded++
     this.plainBytes += plainBytesOf(fields)
   }
 
   /** Removes the present entry. */
   remove(): void {
+    if (compareIds(this.entry.id, this.maxDeletedId) > 0) this.entry.id.copy(this.maxDeletedId)
     if (this.entry.entries > 1) this.#removeInNode(1)
     else {
       this.length--

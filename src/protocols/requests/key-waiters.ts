@@ -18,6 +18,11 @@ export type Attempt = 'done' | 'nothing' | 'unfit'
 export interface WaitingRequest {
   readonly database: number
   readonly keys: readonly Buffer[]
+  /**
+   * For a consumer of a stream. Its `nothing` holds only for the requests of this group. It gets a
+   * first attempt in any case, which registers it, and another one if the key is removed.
+   */
+  readonly group?: string | undefined
   /** Must not reject. */
   readonly attempt: () => Promise<Attempt>
 }
@@ -27,6 +32,7 @@ interface Waiter {
   readonly names: readonly string[]
   /** The latest attempt. Attempts of one request never overlap. */
   last: Promise<Attempt>
+  isTried: boolean
   ended: boolean
 }
 
@@ -39,6 +45,8 @@ interface Queue {
   isServing: boolean
   /** The last attempt found nothing, and the key has not changed since. */
   isEmpty: boolean
+  /** A request has had a group. */
+  hasGroups: boolean
 }
 
 export class KeyWaiters implements ChangeListener {
@@ -61,12 +69,19 @@ export class KeyWaiters implements ChangeListener {
    */
   wait(request: WaitingRequest): () => Promise<boolean> {
     const names = [...new Set(request.keys.map((key) => nameOf(key.toString('latin1'), request.database)))]
-    const waiter: Waiter = { request, names, last: Promise.resolve('nothing'), ended: false }
+    const waiter: Waiter = { request, names, last: Promise.resolve('nothing'), isTried: false, ended: false }
     for (const name of names) {
-      const queue = this.#queues.get(name) ?? { waiters: new Set(), isDue: false, isServing: false, isEmpty: false }
+      const queue = this.#queues.get(name) ?? {
+        waiters: new Set(),
+        isDue: false,
+        isServing: false,
+        isEmpty: false,
+        hasGroups: false,
+      }
       this.#queues.set(name, queue)
       queue.waiters.add(waiter)
-      if (!queue.isEmpty) this.#notify(queue)
+      queue.hasGroups ||= request.group !== undefined
+      if (!queue.isEmpty || queue.hasGroups) this.#notify(queue)
     }
     // The request of a client that names no keys fails.
     if (names.length === 0) void this.#attempt(waiter)
@@ -78,8 +93,9 @@ export class KeyWaiters implements ChangeListener {
   }
 
   changed(key: string, database: number, event: KeyEvent): void {
-    const queue = this.#mayHelp(event) ? this.#queues.get(nameOf(key, database)) : undefined
-    if (queue !== undefined) this.#notify(queue)
+    const mayHelp = this.#mayHelp(event)
+    const queue = mayHelp || event.cause !== 'set' ? this.#queues.get(nameOf(key, database)) : undefined
+    if (queue !== undefined && (mayHelp || queue.hasGroups)) this.#notify(queue)
   }
 
   /** Removed entries help no request. */
@@ -101,8 +117,13 @@ export class KeyWaiters implements ChangeListener {
       // The change can be a part of a transaction.
       await new Promise<void>((resolve) => this.#clock.soon(resolve))
       queue.isDue = false
+      const emptyGroups = new Set<string | undefined>()
       for (const waiter of queue.waiters) {
+        const { group } = waiter.request
+        if (emptyGroups.has(group) && (waiter.isTried || group === undefined)) continue
         if ((await this.#attempt(waiter)) !== 'nothing') continue
+        emptyGroups.add(group)
+        if (queue.hasGroups) continue
         queue.isEmpty = !queue.isDue
         break
       }
@@ -113,6 +134,7 @@ export class KeyWaiters implements ChangeListener {
   #attempt(waiter: Waiter): Promise<Attempt> {
     waiter.last = waiter.last.then(async (last) => {
       if (waiter.ended) return last === 'done' ? last : 'unfit'
+      waiter.isTried = true
       const result = await waiter.request.attempt()
       if (result === 'done') this.#remove(waiter)
       return result

@@ -19,6 +19,7 @@ import type { Cache, ClusterMember } from '../../cache/cache.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Random } from '../../lib/random.ts'
+import { EventCode, type KeyEvent, keyEvent } from '../../model/key-event.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ScriptEngine } from '../../scripting/index.ts'
 import type { ClientMemory } from '../connections/client-memory.ts'
@@ -196,7 +197,7 @@ export class RespServer {
     this.#redirects = new ClusterRedirects(options.cache.topology)
     this.#scripts = new ScriptCache(options.cache, options.clock)
     this.#atomic = new AtomicCommands(table, options.logger)
-    this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
+    this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, mayAddItems)
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
@@ -489,6 +490,11 @@ export class RespServer {
     }
     return infoSections(facts, info())
   }
+}
+
+/** A consumer that finds nothing still records its attempt. That must not start the next one. */
+function mayAddItems(event: KeyEvent): boolean {
+  return event.cause === 'set' && event !== keyEvent(EventCode.StreamDelivery)
 }
 
 function portOf(server: Server): number {

@@ -80,10 +80,7 @@ withRedis('a dump.rdb has the same entries as the server that wrote it', async (
     ])
     const file = await redis.dump()
     const keys = 2 * (VALUES.length - 2) + 1
-    assert.equal(await imported.load(file, Date.now() + 1), [
-      keys,
-      ['stream: stored without its consumer groups: 1', 'the library of functions f is not imported'],
-    ])
+    assert.equal(await imported.load(file, Date.now() + 1), [keys, ['the library of functions f is not imported']])
     await copied.load(await redis.lines())
     assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
     const ttlMs = await imported.client(9).ttl('long list')
@@ -137,7 +134,7 @@ test('streams of Redis 8.8 are stored, with IDs of producers and with a consumer
       [
         '1b01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff020201010100000201016702010202000000000000000100000000000000016c569ca6a201000001000000000000000200000000000000016c569ca6a2010000010101636c569ca6a20100006c569ca6a20100000200000000000000010000000000000001000000000000000200000000000000010040644064000000',
         2,
-        ['k: stored without its consumer groups: 1'],
+        [],
       ],
     ] as const) {
       assert.equal(await peer.load(fileOf('REDIS0014', value)), [1, losses])

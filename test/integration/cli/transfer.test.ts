@@ -147,7 +147,7 @@ withRedis('all types and databases are copied to Redis and back', async () => {
   }
 })
 
-withRedis('streams of any size keep their entries and their last ID, and lose their consumer groups', async () => {
+withRedis('streams of any size keep their entries, their last ID and their consumer groups', async () => {
   const [redis, first, second] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
   const keys = ['empty', 'grouped', 'long']
   const streamsOf = (peer: Peer): Promise<unknown> =>
@@ -155,20 +155,29 @@ withRedis('streams of any size keep their entries and their last ID, and lose th
       keys.flatMap((key) => [
         ['XADD', key, '40000-*', 'a', 'b'],
         ['XRANGE', key, '-', '+'],
+        ['XINFO', 'GROUPS', key],
+        ['XPENDING', key, 'group'],
+        ['XAUTOCLAIM', key, 'group', 'third', 3_600_000, '-'],
+        ['XREADGROUP', 'GROUP', 'group', 'first', 'STREAMS', key, 0],
       ]),
     )
   try {
-    await redis
-      .client()
-      .pipeline([
-        ['XADD', 'empty', 'MAXLEN', 0, '40000-7', 'a', 'b'],
-        ['XADD', 'grouped', '1-1', 'a', 'b'],
-        ['XGROUP', 'CREATE', 'grouped', 'group', 0],
-        ...Array.from({ length: 25_000 }, (_, i) => ['XADD', 'long', `${i + 1}-0`, 'number', i]),
-        ['XADD', 'long', '40000-3', 'a', 'b'],
-        ['XDEL', 'long', '40000-3'],
-      ])
-    assert.equal(await first.load(await redis.lines()), [3, ['grouped: stored without its consumer groups: 1']])
+    await redis.client().pipeline([
+      ['XADD', 'empty', 'MAXLEN', 0, '40000-7', 'a', 'b'],
+      ['XADD', 'grouped', '1-1', 'a', 'b'],
+      ['XADD', 'grouped', '2-0', 'a', 'b'],
+      ['XADD', 'grouped', '3-0', 'a', 'b'],
+      ...Array.from({ length: 25_000 }, (_, i) => ['XADD', 'long', `${i + 1}-0`, 'number', i]),
+      ['XADD', 'long', '40000-3', 'a', 'b'],
+      ['XDEL', 'long', '40000-3'],
+      ...keys.flatMap((key) => [
+        ['XGROUP', 'CREATE', key, 'group', 0],
+        ['XREADGROUP', 'GROUP', 'group', 'first', 'COUNT', 2000, 'STREAMS', key, '>'],
+        ['XCLAIM', key, 'group', 'second', 0, '3-0', 'IDLE', 7_200_000],
+        ['XDEL', key, '2-0'],
+      ]),
+    ])
+    assert.equal(await first.load(await redis.lines()), [3, []])
     assert.equal(await second.load(await first.lines()), [3, []])
     assert.ok(JSON.stringify(await streamsOf(second)) === JSON.stringify(await streamsOf(redis)))
   } finally {

@@ -264,7 +264,6 @@ test('RESP3 uses its own types where RESP2 has none', async () => {
 test('commands that only Redis has get an error that says so', async () => {
   const client = await (await start()).client()
   for (const [command, feature] of [
-    ['XREADGROUP', 'consumer groups'],
     ['geoadd', 'geo commands'],
     ['FCALL', 'functions'],
     ['HEXPIRE', 'expiring fields of hashes'],

@@ -11,7 +11,6 @@ import { SORT_COMMANDS } from './collections/sort.ts'
 import { SORTED_SET_COMMANDS } from './collections/sorted-set.ts'
 import { SORTED_SET_COMBINATION_COMMANDS } from './collections/sorted-set-combinations.ts'
 import { SORTED_SET_RANGE_COMMANDS } from './collections/sorted-set-range.ts'
-import { STREAM_COMMANDS } from './collections/stream.ts'
 import type { CommandRow } from './command.ts'
 import { DUMP_COMMANDS } from './dump/dump.ts'
 import { EXPORT_COMMAND } from './dump/export.ts'
@@ -27,6 +26,10 @@ import { PUBSUB_COMMANDS } from './server/pubsub.ts'
 import { SCRIPTING_COMMANDS } from './server/scripting.ts'
 import { SERVER_COMMANDS } from './server/server.ts'
 import { TRANSACTION_COMMANDS } from './server/transactions.ts'
+import { STREAM_COMMANDS } from './streams/entries.ts'
+import { STREAM_GROUP_COMMANDS } from './streams/groups.ts'
+import { XINFO } from './streams/info.ts'
+import { STREAM_READ_COMMANDS } from './streams/read.ts'
 import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglog.ts'
 import { STRING_COMMANDS } from './strings/string.ts'
 
@@ -42,6 +45,9 @@ export const COMMANDS: readonly CommandRow[] = [
   ...SORTED_SET_RANGE_COMMANDS,
   ...SORTED_SET_COMBINATION_COMMANDS,
   ...STREAM_COMMANDS,
+  ...STREAM_READ_COMMANDS,
+  ...STREAM_GROUP_COMMANDS,
+  XINFO,
   ...SORT_COMMANDS,
   ...ENTRY_COMMANDS,
   ...LEASE_COMMANDS,

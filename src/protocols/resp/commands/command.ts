@@ -80,7 +80,7 @@ export interface CommandRow {
    * that are read.
    */
   readonly sorts?: true
-  /** For XREAD: the keys are the first half of the arguments after STREAMS. */
+  /** For XREAD and XREADGROUP: the keys are the first half of the arguments after STREAMS. */
   readonly readsStreams?: true
   /** Which arguments are channels: the first one, all, or all as patterns. */
   readonly channels?: 'first' | 'all' | 'patterns'
@@ -180,6 +180,8 @@ export interface AtomicCommand {
    * so that all attempts mean the same.
    */
   readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
+  /** For a command that blocks as a consumer: its group. See `WaitingRequest.group`. */
+  readonly group?: (args: Arguments) => string
 }
 
 /**

@@ -5,8 +5,8 @@ import { type CommandRow, READS_BY_OPTION } from './command.ts'
 
 type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
 
-/** XREAD has two options. The limit keeps the search for its keys short. */
-const MAX_STREAMS_AT = 9
+/** The options of XREADGROUP have 8 words. The limit keeps the search for its keys short. */
+const MAX_STREAMS_AT = 17
 
 /**
  * The next argument after `i` that is a key, or 0 after the last one. `i` is 0 for the first key.
@@ -49,9 +49,10 @@ export function accessTo(
   return hasReadingOption(args) ? READS | WRITES : WRITES
 }
 
-/** The argument after STREAMS of XREAD, or 0. */
+/** The argument after STREAMS of XREAD or XREADGROUP, or 0. */
 export function firstStreamAt(args: Arguments): number {
-  for (let i = 1; i <= MAX_STREAMS_AT && i + 1 < args.count; i += 2) if (args.is(i, 'STREAMS')) return i + 1
+  for (let i = 1; i <= MAX_STREAMS_AT && i + 1 < args.count; i += args.is(i, 'GROUP') ? 3 : args.is(i, 'NOACK') ? 1 : 2)
+    if (args.is(i, 'STREAMS')) return i + 1
   return 0
 }
 

@@ -46,8 +46,11 @@ export class BlockedCommand {
     const [{ command, args }] = commands as [AtomicCall['commands'][0]]
     const keys: Buffer[] = []
     for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
+    const group = command.action.kind === 'atomic' ? command.action.group?.(args) : undefined
     // A command that moves elements waits only for its source, and can fail because of its target.
-    const waitsForType = command.row.keys !== MOVED_KEYS
+    const moves = command.row.keys === MOVED_KEYS
+    // A group is gone with its stream.
+    const waitsForType = !moves && group === undefined
     const pinned = pin(call)
     let isFirst = true
     const attempt = (): Promise<Attempt> =>
@@ -101,7 +104,8 @@ export class BlockedCommand {
     this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
     this.#stop = waiters.wait({
       database: session.database,
-      keys: waitsForType ? keys : keys.slice(0, 1),
+      keys: moves ? keys.slice(0, 1) : keys,
+      group,
       attempt: () => {
         this.isAttempting = true
         return attempt().finally(() => {

@@ -27,14 +27,14 @@ test('an error belongs to its own command and client, also in pipelines and tran
   const rows = await refusalsOf(
     ...['GET text', 'INCR text', 'LPUSH text a', 'SET a b EX x', 'GET', 'SINTER text b', 'LMOVE text b LEFT LEFT'],
     ...['MULTI', 'HSET text a b', 'SET a b', 'SELECT 99', 'EXEC'],
-    ...['MULTI', 'SMOVE text b c', 'SET a b', 'EXEC', 'MULTI', 'XGROUP CREATE', 'EXEC', 'CONFIG NOTHING'],
+    ...['MULTI', 'SMOVE text b c', 'SET a b', 'EXEC', 'MULTI', 'GEOADD a', 'EXEC', 'CONFIG NOTHING'],
   )
   assert.equal(brief(rows), [
     ...['incr ERR', 'lpush WRONGTYPE', 'set ERR', 'get ERR', 'sinter WRONGTYPE', 'lmove WRONGTYPE'],
-    ...['hset WRONGTYPE', 'select ERR', 'smove WRONGTYPE', 'xgroup ERR', 'exec EXECABORT', 'config|nothing ERR'],
+    ...['hset WRONGTYPE', 'select ERR', 'smove WRONGTYPE', 'geoadd ERR', 'exec EXECABORT', 'config|nothing ERR'],
   ])
   for (const { clients } of rows) assert.equal(clients, [{ host: '127.0.0.1', name: 'web' }])
-  assert.is(rows[9]?.reason, "unknown command 'XGROUP': Jackdaw does not support consumer groups")
+  assert.is(rows[9]?.reason, "unknown command 'GEOADD': Jackdaw does not support geo commands")
 })
 
 test('the commands of scripts are reported, also if the script hides their errors', async () => {

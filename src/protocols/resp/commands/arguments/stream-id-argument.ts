@@ -25,6 +25,11 @@ function parse(text: string, missingSequence: bigint, mayBeOpen: boolean = false
   return star === undefined ? streamId(ms, sequence) : streamId(ms, 0n).subarray(0, 8)
 }
 
+/** Whether the argument has the form of an ID. */
+export function isId(args: Arguments, i: number): boolean {
+  return args.length(i) <= MAX_ID_LENGTH && ID.test(args.text(i, 'latin1'))
+}
+
 export function idArgument(args: Arguments, i: number): Buffer {
   return parse(textOf(args, i), 0n)
 }

@@ -4,20 +4,22 @@
  *     u8 type | value | u16 version, little-endian | u64 CRC-64 of everything before
  *
  * Written values have the plain types, which all versions of Redis since 4.0 can read, and streams
- * since 5.0. The types of Redis 2.6 to 7.2 can be read, except for consumer groups and modules.
+ * since 5.0, or since 7.0 with consumer groups. The types of Redis 2.6 to 7.2 can be read, except
+ * for modules.
  */
 
 import {
+  buildStream,
   Collection,
   type CommandCode,
   createCollection,
+  Groups,
   HashCommand,
   ListCommand,
   MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
   Stream,
-  StreamCommand,
   StringReader,
   writeDouble,
   writeString,
@@ -25,12 +27,20 @@ import {
 import { ByteReader, ByteWriter, MalformedError } from '../../../../lib/bytes.ts'
 import { tableOf } from '../../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../../model/entry.ts'
-import { streamId } from '../../../../model/stream-id.ts'
 import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../../rdb/crc64.ts'
-import { readStream, STREAM_TYPES, writeStreamEnd, writeStreamNode } from '../../../../rdb/stream.ts'
+import {
+  readStream,
+  STREAM_TYPES,
+  writeConsumerStart,
+  writeGroupStart,
+  writePendingEntry,
+  writeStreamEnd,
+  writeStreamNode,
+} from '../../../../rdb/stream.ts'
 import { readLength, readString, writeLength, writeRdbString } from '../../../../rdb/strings.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
+import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
 
 /**
  * A value is loaded in one turn of the event loop, and a few compressed bytes can stand for
@@ -41,6 +51,7 @@ export const MAX_LOADED_ITEMS = 250_000
 
 const VERSION = 8
 const STREAM_VERSION = 9
+const GROUPS_VERSION = 10
 const CHECKSUM_BYTES = 8
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES
 
@@ -60,6 +71,7 @@ const TYPE_STREAM = 15
 const TYPE_HASH_LISTPACK = 16
 const TYPE_SORTED_SET_LISTPACK = 17
 const TYPE_QUICKLIST_2 = 18
+const TYPE_STREAM_2 = 19
 const TYPE_SET_LISTPACK = 20
 
 /** The node of a `TYPE_QUICKLIST_2` is a single element. */
@@ -90,7 +102,10 @@ export function dumpValue(entry: Entry): Buffer {
 export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Generator<Buffer, void, undefined> {
   const sum = new Crc64()
   const newWriter = (): ByteWriter => new ByteWriter(Math.min(valueEnd - valueStart, PART_BYTES) + 64)
-  let writer = newWriter().u8(WRITTEN_TYPES[kind] as number)
+  const stream =
+    kind === ValueKind.Stream ? new Stream().open(new Collection().open(value, valueStart, valueEnd)) : null
+  const hasGroups = stream !== null && stream.groups > 0
+  let writer = newWriter().u8(hasGroups ? TYPE_STREAM_2 : (WRITTEN_TYPES[kind] as number))
   const fullParts = function* (): Generator<Buffer, void, undefined> {
     let rest = writer.view()
     for (; rest.length >= PART_BYTES; rest = rest.subarray(PART_BYTES)) {
@@ -99,14 +114,8 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
     }
     writer = newWriter().raw(rest)
   }
-  if (kind === ValueKind.Stream) {
-    const stream = new Stream().open(new Collection().open(value, valueStart, valueEnd))
-    writeLength(writer, stream.length)
-    for (let more = stream.first(); more; more = stream.next()) {
-      writeStreamNode(writer, stream.entry.id, new StringReader(stream.entry.fields()).all())
-      if (writer.length >= PART_BYTES) yield* fullParts()
-    }
-    writeStreamEnd(writer, stream.length, stream.lastId)
+  if (stream !== null) {
+    for (const _ of dumpStream(stream, () => writer)) if (writer.length >= PART_BYTES) yield* fullParts()
   } else if (isCollection(kind)) {
     const { buffer, items, length } = new Collection().open(value, valueStart, valueEnd)
     writeLength(writer, length)
@@ -120,8 +129,27 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
     writeRdbString(writer, value, valueStart, valueEnd)
     if (writer.length >= PART_BYTES) yield* fullParts()
   }
-  writer.u8(kind === ValueKind.Stream ? STREAM_VERSION : VERSION).u8(0)
+  writer.u8(hasGroups ? GROUPS_VERSION : stream === null ? VERSION : STREAM_VERSION).u8(0)
   yield writer.raw(sum.update(writer.view()).digest()).view()
+}
+
+/** Pauses after each item, when `writer` may begin to return another one. */
+function* dumpStream(stream: Stream, writer: () => ByteWriter): Generator<void, void, undefined> {
+  writeLength(writer(), stream.length)
+  for (let more = stream.first(); more; more = stream.next())
+    yield writeStreamNode(writer(), stream.entry.id, new StringReader(stream.entry.fields()).all())
+  writeStreamEnd(writer(), stream, stream.first() ? stream.entry.id : LOWEST_ID)
+  const groups = new Groups(stream)
+  for (const group of groups.all()) {
+    yield writeGroupStart(writer(), group, group.pending)
+    for (const pending of groups.pendingOf(group)) yield writePendingEntry(writer(), pending)
+    const consumers = groups.consumersOf(group)
+    writeLength(writer(), consumers.length)
+    for (const consumer of consumers) {
+      yield writeConsumerStart(writer(), consumer.name, consumer.seenMs, consumer.pending)
+      for (const id of groups.idsOf(consumer)) yield void writer().raw(id)
+    }
+  }
 }
 
 /** Whether the checksum of a dumped value is correct. */
@@ -138,7 +166,7 @@ export interface LoadedValue {
 
 /**
  * Reads a dumped value, up to the largest collection. Throws `MalformedError`, and `ReplyError` for
- * too many items, for an item over `maxItemBytes` and for consumer groups. O(n).
+ * too many items and for an item over `maxItemBytes`. O(n).
  */
 export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION_BYTES): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES), maxItemBytes)
@@ -164,8 +192,9 @@ class ValueLoader {
   }
 
   collection(type: number): LoadedValue {
-    const code = this.#readItems(type)
-    const { buffer, start, end, kind, length } = createCollection(code, this.#items.view())
+    const { buffer, start, end, kind, length } = STREAM_TYPES.includes(type)
+      ? this.#readStream(type)
+      : createCollection(this.#readItems(type), this.#items.view())
     if (length === 0) throw new MalformedError('the collection is empty')
     return { kind, value: buffer.subarray(start, end) }
   }
@@ -176,7 +205,6 @@ class ValueLoader {
 
   /** Returns the command that adds the items. */
   #readItems(type: number): CommandCode {
-    if (STREAM_TYPES.includes(type)) return this.#readStream(type)
     switch (type) {
       case TYPE_LIST:
         this.#strings(this.#length())
@@ -217,9 +245,9 @@ class ValueLoader {
     }
   }
 
-  #readStream(type: number): CommandCode {
+  #readStream(type: number): Collection {
     const stream = readStream(this.reader, type, { allowBytes: this.#spend, allowItem: () => this.#countItem() })
-    const entries = new ByteWriter()
+    const entries: { id: Buffer; fields: Buffer }[] = []
     const fields = new ByteWriter()
     let next = stream.next()
     for (; !next.done; next = stream.next()) {
@@ -228,14 +256,9 @@ class ValueLoader {
         this.#checkItem(word.length)
         writeString(fields, word)
       }
-      writeString(entries, streamId(next.value.ms, next.value.sequence))
-      writeString(entries, fields.view())
+      entries.push({ id: next.value.id, fields: fields.toBuffer() })
     }
-    const { last, groups } = next.value
-    if (groups > 0) throw new ReplyError('ERR Bad data format: Jackdaw does not support consumer groups')
-    writeString(this.#items, streamId(last.ms, last.sequence))
-    this.#items.raw(entries.view())
-    return StreamCommand.Create
+    return buildStream({ ...next.value, entries })
   }
 
   /** Reads members and scores, after the options of `SortedSetCommand.Add`. */

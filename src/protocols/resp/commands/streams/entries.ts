@@ -1,39 +1,22 @@
 /**
- * Commands on streams, without consumer groups. An approximate trim (`~`) removes as many entries
- * as an exact one, up to its LIMIT.
+ * Commands on the entries of streams. An approximate trim (`~`) removes as many entries as an exact
+ * one, up to its LIMIT.
  */
-import { Operation } from '../../../../cache/operation.ts'
-import { MAX_RESULT_BYTES, StreamCommand, StringReader, TrimBy } from '../../../../collections/index.ts'
-import { CacheError, ERRORS } from '../../../../model/errors.ts'
+import type { Operation } from '../../../../cache/operation.ts'
+import { StreamCommand, StreamRefusal, TrimBy } from '../../../../collections/index.ts'
 import { formatStreamId } from '../../../../model/stream-id.ts'
-import { executeInParallel } from '../../../requests/parallel-operations.ts'
-import { type Arguments, argumentsOf } from '../../wire/arguments.ts'
-import { ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
-import type { ReplyWriter } from '../../wire/reply-writer.ts'
-import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
-import {
-  adjacentId,
-  boundArgument,
-  HIGHEST_ID,
-  idArgument,
-  LOWEST_ID,
-  newIdArgument,
-} from '../arguments/stream-id-argument.ts'
-import { COUNTED_KEYS, ONE_KEY, probes, reads, writes } from '../builders.ts'
-import type { AtomicCommand, CommandRow, OneOperation } from '../command.ts'
-import { firstStreamAt } from '../key-positions.ts'
-import {
-  collectionAction,
-  MAX_TIMEOUT_MS,
-  prepareList,
-  prepareStrings,
-  replyCount,
-  resultsOf,
-  runCommand,
-  writeStrings,
-} from './actions.ts'
+import type { Arguments } from '../../wire/arguments.ts'
+import { NO_SUCH_KEY, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
+import { integerArgument } from '../arguments/integer-argument.ts'
+import { boundArgument, idArgument, LOWEST_ID, newIdArgument } from '../arguments/stream-id-argument.ts'
+import { ONE_KEY, probes, reads, replyOk, writes } from '../builders.ts'
+import { collectionAction, prepareList, prepareStrings, replyCount, resultsOf } from '../collections/actions.ts'
+import type { CommandRow, OneOperation } from '../command.ts'
+import { refusable, writeEntries } from './replies.ts'
 
-const ALL = Number.MAX_SAFE_INTEGER
+/** As a limit: none. */
+export const ALL: number = Number.MAX_SAFE_INTEGER
+const ID_TOO_SMALL = 'ERR The ID specified in XSETID is smaller than'
 /** An approximate trim without LIMIT removes at most this many entries, as in Redis. */
 const DEFAULT_LIMIT = 10_000
 
@@ -78,6 +61,11 @@ function writeOptions(args: Arguments, isAdd: boolean): WriteOptions {
   return { trim, mayCreate, id, fieldsAt: i }
 }
 
+/** Counters and times of streams end at 2^53. */
+export function safeInteger(value: number | bigint): number {
+  return Math.max(-ALL, Math.min(ALL, Number(value)))
+}
+
 function notNegative(args: Arguments, i: number, option: string): number | bigint {
   const value = integerArgument(args, i)
   if (value < 0) throw new ReplyError(`ERR The ${option} argument must be >= 0.`)
@@ -95,18 +83,6 @@ function prepareAdd(args: Arguments, operation: Operation): void {
 function prepareDelete(args: Arguments, operation: Operation): void {
   const ids = Array.from({ length: args.count - 2 }, (_, i) => idArgument(args, i + 2))
   prepareList(args, operation, 1, StreamCommand.Delete, ids)
-}
-
-/** Writes each item as its ID and an array of fields and values. */
-function writeEntries(reply: ReplyWriter, items: StringReader): void {
-  const fields = new StringReader()
-  reply.array(items.count() / 2)
-  while (items.hasMore) {
-    reply.array(2)
-    reply.text(formatStreamId(items.buffer, items.next().start))
-    const { buffer, start, end } = items.next()
-    writeStrings(reply, fields.over(buffer, start, end))
-  }
 }
 
 function rangeCount(args: Arguments): number | bigint {
@@ -133,79 +109,28 @@ function rangeAction(code: StreamCommand, startAt: number, endAt: number): OneOp
   }
 }
 
-interface ReadOptions {
-  readonly count: number | bigint
-  readonly timeoutMs: number | undefined
-  readonly keysAt: number
-  /** The number of keys. Their IDs follow them. */
-  readonly streams: number
-}
-
-function readOptions(args: Arguments): ReadOptions {
-  const keysAt = firstStreamAt(args)
-  let count: number | bigint = ALL
-  let timeoutMs: number | undefined
-  for (let i = 1; i + 1 !== keysAt; i += 2) {
-    if (i + 1 >= args.count) throw new ReplyError(SYNTAX_ERROR)
-    if (args.is(i, 'COUNT')) count = integerArgument(args, i + 1)
-    else if (args.is(i, 'BLOCK')) timeoutMs = blockArgument(args, i + 1)
-    else throw new ReplyError(SYNTAX_ERROR)
+function prepareSetId(args: Arguments, operation: Operation): void {
+  const id = idArgument(args, 2)
+  let maxDeletedId = LOWEST_ID
+  let entriesAdded = -1
+  for (let i = 3; i < args.count; i += 2) {
+    if (i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
+    if (args.is(i, 'ENTRIESADDED')) {
+      entriesAdded = safeInteger(integerArgument(args, i + 1))
+      if (entriesAdded < 0) throw new ReplyError('ERR entries_added must be positive')
+    } else if (args.is(i, 'MAXDELETEDID')) {
+      maxDeletedId = idArgument(args, i + 1)
+      if (id.compare(maxDeletedId) < 0) throw new ReplyError(`${ID_TOO_SMALL} the provided max_deleted_entry_id`)
+    } else throw new ReplyError(SYNTAX_ERROR)
   }
-  const streams = (args.count - keysAt) / 2
-  if (!Number.isInteger(streams))
-    throw new ReplyError("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
-  return { count: count > 0 ? count : ALL, timeoutMs, keysAt, streams }
+  prepareList(args, operation, 1, StreamCommand.SetId, [id, maxDeletedId, entriesAdded])
 }
 
-function blockArgument(args: Arguments, i: number): number {
-  const ms = parseInteger(args.buffer, args.start(i), args.end(i))
-  if (ms === null) throw new ReplyError('ERR timeout is not an integer or out of range')
-  if (ms < 0) throw new ReplyError('ERR timeout is negative')
-  if (ms >= MAX_TIMEOUT_MS) throw new ReplyError('ERR timeout is out of range')
-  return Number(ms)
-}
-
-const read: AtomicCommand = {
-  kind: 'atomic',
-  run: (args, execute, reply) => {
-    const { count, keysAt, streams } = readOptions(args)
-    const found: [keyAt: number, items: Buffer][] = []
-    let bytes = 0
-    for (let i = keysAt; i < keysAt + streams; i++) {
-      // Redis checks the type of a key before its ID.
-      const last = runCommand(execute, args, i, StreamCommand.LastId).bytes()
-      const first = adjacentId(args.is(i + streams, '$') ? last : idArgument(args, i + streams), 1n)
-      const items = first && runCommand(execute, args, i, StreamCommand.Range, first, HIGHEST_ID, count)
-      if (!items?.hasMore) continue
-      bytes += items.remainingBytes
-      if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-      found.push([i, Buffer.from(items.rest())])
-    }
-    if (found.length === 0) reply.nilArray()
-    else if (reply.protocol === 2) reply.array(found.length)
-    else reply.map(found.length)
-    for (const [i, items] of found) {
-      if (reply.protocol === 2) reply.array(2)
-      reply.bulk(args.buffer, args.start(i), args.end(i))
-      writeEntries(reply, new StringReader(items))
-    }
-  },
-  timeoutMs: (args) => readOptions(args).timeoutMs,
-  pin: (args, { cache, clock }, done) => {
-    const { keysAt, streams } = readOptions(args)
-    const words = args.words()
-    const open = [...words.keys()].filter((i) => i >= keysAt + streams && args.is(i, '$'))
-    if (open.length === 0) return done(null, args)
-    executeInParallel(
-      cache,
-      clock,
-      open.map((i) => prepareStrings(args, new Operation(), i - streams, StreamCommand.LastId)),
-      (index, outcome) => {
-        words[open[index] as number] = Buffer.from(formatStreamId(resultsOf(outcome).bytes()))
-      },
-      (error) => (error === null ? done(null, argumentsOf(words)) : done(error, null)),
-    )
-  },
+function setIdError(refusal: StreamRefusal): string {
+  if (refusal === StreamRefusal.NoStream) return NO_SUCH_KEY
+  if (refusal === StreamRefusal.BelowDeletedId) return `${ID_TOO_SMALL} current max_deleted_entry_id`
+  if (refusal === StreamRefusal.BelowLastEntry) return `${ID_TOO_SMALL} the target stream top item`
+  return 'ERR The entries_added specified in XSETID is smaller than the target stream length'
 }
 
 const TRIM_SYNTAX = '<MAXLEN | MINID> [= | ~] threshold [LIMIT count]'
@@ -298,17 +223,15 @@ export const STREAM_COMMANDS: readonly CommandRow[] = [
     action: rangeAction(StreamCommand.ReverseRange, 3, 2),
   },
   {
-    name: 'XREAD',
-    arity: -4,
-    flags: ['readonly', 'blocking', 'movablekeys'],
-    keys: reads(COUNTED_KEYS),
-    readsStreams: true,
+    name: 'XSETID',
+    arity: -3,
+    flags: ['write', 'denyoom', 'fast'],
+    keys: writes(ONE_KEY),
     group: 'stream',
-    summary:
-      'Returns the entries of streams after the given IDs. With BLOCK, waits for one. `$` is the latest ID of a stream.',
+    summary: 'Sets the highest ID that a stream has had, and optionally its counters.',
     since: '5.0.0',
-    complexity: 'O(log N + M) for each stream, with M returned entries.',
-    syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
-    action: read,
+    complexity: 'O(log N)',
+    syntax: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
+    action: refusable(setIdError, prepareSetId, replyOk),
   },
 ]

@@ -1,0 +1,121 @@
+/**
+ * Deliveries: what one command does to the pending entries of a group. The changes are collected
+ * first, because the command must be sure of room for them and for its reply before it makes one.
+ */
+import type { ErrorCode } from '../../model/errors.ts'
+import { EventCode } from '../../model/key-event.ts'
+import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
+import { StringReader, writeString } from '../item-encoding.ts'
+import { bytesForName, type Consumer, type Group, Groups, PENDING_BYTES, type Pending } from './groups.ts'
+import type { Stream } from './stream.ts'
+
+/** The most by which an entry is longer in a reply than in the results, without its fields. */
+const ENTRY_FRAME_BYTES = 48
+
+const strings = new StringReader()
+
+interface Change {
+  readonly before: Pending | null
+  after: Pending | null
+}
+
+export class Deliveries {
+  readonly #call: Call
+  readonly #stream: Stream
+  readonly #groups: Groups
+  readonly #group: Group
+  /** By ID, as latin1. */
+  readonly #changes = new Map<string, Change>()
+  #frameBytes = 0
+  /** The consumer of the command. `found` is null if the command creates it. */
+  #reader: { readonly name: Buffer; readonly found: Consumer | null; readonly nowMs: number } | null = null
+  /** The consumer has got an entry that it did not ask for by its own history. */
+  isActive = false
+
+  constructor(call: Call, stream: Stream, group: Group) {
+    this.#call = call
+    this.#stream = stream
+    this.#groups = new Groups(stream)
+    this.#group = group
+  }
+
+  /** The number that the consumer has, or will get. */
+  get consumer(): number {
+    return this.#reader?.found?.number ?? this.#stream.nextNumber
+  }
+
+  /** The command is an attempt of this consumer. Returns it, if it exists. */
+  by(name: Buffer, nowMs: number): Consumer | null {
+    this.#reader = { name, found: this.#groups.findConsumer(this.#group, name), nowMs }
+    return this.#reader.found
+  }
+
+  /** The pending entry, after the changes so far. Moves the cursor. */
+  find(id: Buffer): Pending | null {
+    const change = this.#changes.get(id.toString('latin1'))
+    return change === undefined ? this.#groups.findPending(this.#group, id) : change.after
+  }
+
+  /** `before` is the result of `find`. */
+  change(id: Buffer, before: Pending | null, after: Pending | null): void {
+    const name = id.toString('latin1')
+    this.#changes.set(name, { before: (this.#changes.get(name) ?? { before }).before, after })
+  }
+
+  /** Adds an ID and its fields to the results. Returns false if they are too long for a reply. */
+  returnEntry(id: Buffer, fields: Buffer | null): boolean {
+    const call = this.#call
+    writeString(call.results, id)
+    if (fields === null) call.addNull()
+    else writeString(call.results, fields)
+    const words = fields === null ? 0 : strings.over(fields, 0, fields.length).count()
+    this.#frameBytes += ENTRY_FRAME_BYTES + words * STRING_FRAME_BYTES
+    return call.results.length + this.#frameBytes <= MAX_RESULT_BYTES
+  }
+
+  /** Makes all changes, and saves the group. Returns why there are none. Throws `NoRoomError`. */
+  apply(): ErrorCode | null {
+    const [call, groups, group, reader] = [this.#call, this.#groups, this.#group, this.#reader]
+    if (call.isTooLongToPop(this.#frameBytes)) return 'MESSAGE_TOO_LARGE'
+    this.#edit()
+    const consumers = new Map<number, Consumer>()
+    if (reader !== null) {
+      const consumer = reader.found ?? groups.createConsumer(group, reader.name, reader.nowMs)
+      consumer.seenMs = reader.nowMs
+      if (this.isActive) consumer.activeMs = reader.nowMs
+      consumers.set(consumer.number, consumer)
+    }
+    const count = (pending: Pending | null, step: number): void => {
+      if (pending === null) return
+      const consumer = consumers.get(pending.consumer) ?? groups.consumer(pending.consumer)
+      consumers.set(consumer.number, consumer)
+      consumer.pending += step
+      group.pending += step
+    }
+    for (const { before, after } of this.#changes.values()) {
+      groups.changePending(group, before, after)
+      count(before, -1)
+      count(after, 1)
+    }
+    for (const consumer of consumers.values()) groups.saveConsumer(consumer)
+    groups.save(group)
+    if (reader?.found === null) {
+      this.#stream.save()
+      call.event = EventCode.StreamCreateConsumer
+    }
+    call.changed = true
+    return null
+  }
+
+  #edit(): void {
+    const reader = this.#reader
+    let items = reader?.found === null ? 2 : 0
+    let bytes = reader?.found === null ? bytesForName(reader.name) : 0
+    for (const { before, after } of this.#changes.values()) {
+      if (after === null || after.consumer === before?.consumer) continue
+      items += before === null ? 2 : 1
+      if (before === null) bytes += PENDING_BYTES
+    }
+    this.#call.collection.edit(items, bytes)
+  }
+}

@@ -1,0 +1,360 @@
+/**
+ * Commands on the consumer groups of a stream. Their first argument is the name of a group, and
+ * `count` can be a `StreamRefusal`. Numbers in arguments and results are decimal.
+ *
+ * A command that uses the time has it as a further argument before the group. Clients leave it
+ * empty, and replicas get the time of the primary.
+ */
+import { MalformedError } from '../../lib/bytes.ts'
+import { type CodeOf, codes, flags, tableOf } from '../../lib/codes.ts'
+import type { ErrorCode } from '../../model/errors.ts'
+import { ValueKind } from '../../model/item.ts'
+import { EventCode } from '../../model/key-event.ts'
+import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from '../call.ts'
+import { writeString } from '../item-encoding.ts'
+import { Deliveries } from './deliveries.ts'
+import { addNumbers, idFrom, refuse, StreamRefusal } from './entry-commands.ts'
+import { bytesForName, type Consumer, type Group, Groups, type Pending, UNKNOWN } from './groups.ts'
+import { Progress } from './progress.ts'
+import { compareIds, HEAD_BYTES, LOWEST_ID, Stream } from './stream.ts'
+
+export const GroupCommand = codes('GroupCommand', {
+  /** Group, its last ID or empty for that of the stream, entries read, 1 to create the stream. */
+  Create: 130,
+  /** Group, and the next two arguments of `Create`. */
+  SetId: 131,
+  Destroy: 132,
+  /** Time, group, consumer. `count`: 1 if it is new. */
+  CreateConsumer: 133,
+  /** Group, consumer. `count`: its pending entries. */
+  DeleteConsumer: 134,
+  /** Time, group, consumer, limit, 1 if nothing becomes pending. Returns the next entries. */
+  Read: 135,
+  /** Time, group, consumer, limit, ID. Returns its later pending entries, deleted ones as null. */
+  ReadAgain: 136,
+  /** Group, IDs. `count`: those that were pending. */
+  Acknowledge: 137,
+  /**
+   * Time, group, consumer, least idle time, `ClaimOption`s, time of the delivery, deliveries or -1,
+   * least last ID of the group, IDs. Returns the claimed entries.
+   */
+  Claim: 138,
+  /**
+   * The first five arguments of `Claim`, first ID, limit. Returns the claimed entries (`count`),
+   * the next ID or 0-0, and the IDs of deleted entries.
+   */
+  ClaimIdle: 139,
+  /**
+   * Group, lowest ID, highest ID, limit, least idle time, optionally a consumer. Returns for each
+   * pending entry: ID, consumer, time of the delivery, idle time, deliveries.
+   */
+  Pending: 140,
+  /** Group. `count`: pending entries. Returns the first and last ID, and consumers with counts. */
+  PendingSummary: 141,
+  /** Group. Returns for each consumer: name, pending, seen, active, idle, inactive. */
+  Consumers: 142,
+  /** No arguments. Returns for each group: name, last ID, consumers, pending, entries read, lag. */
+  List: 143,
+  /** Group. Only refuses. */
+  Check: 144,
+})
+export type GroupCommand = CodeOf<typeof GroupCommand>
+
+export const ClaimOption = flags('ClaimOption', {
+  /** Entries that are not pending are claimed too. */
+  Force: 1,
+  /** The results have null for the fields, and the claim counts as no delivery. */
+  JustId: 2,
+  /** The time of the delivery counts back from the present. */
+  IsIdleTime: 4,
+})
+
+/** `ClaimIdle` looks at this many pending entries for each one of its limit, as in Redis. */
+const ATTEMPTS_PER_CLAIM = 10
+
+const stream = new Stream()
+const groups = new Groups(stream)
+
+type GroupRun = (call: Call, group: Group, nowMs: number) => ErrorCode | null
+
+function onGroup(call: Call, run: GroupRun, nowMs: number): ErrorCode | null {
+  if (call.collection.length === 0) return refuse(call, StreamRefusal.NoStream)
+  stream.open(call.collection)
+  const group = groups.find(call.args.bytes())
+  return group === null ? refuse(call, StreamRefusal.NoGroup) : run(call, group, nowMs)
+}
+
+function reading(run: GroupRun): CollectionCommand {
+  return readRow(ValueKind.Stream, (call) => onGroup(call, run, Math.floor(call.nowMs)))
+}
+
+function writing(event: EventCode, run: GroupRun): CollectionCommand {
+  return writeRow(ValueKind.Stream, event, (call) => onGroup(call, run, 0))
+}
+
+function withTime(code: GroupCommand, event: EventCode, run: GroupRun): CollectionCommand {
+  return writeRow(ValueKind.Stream, event, (call) => {
+    const given = call.args.bytes().toString('latin1')
+    const time = given === '' ? String(Math.floor(call.nowMs)) : given
+    if (!/^\d{1,15}$/.test(time)) throw new MalformedError('expected a time')
+    if (given === '') call.effect = Buffer.concat([Buffer.of(code, time.length), Buffer.from(time), call.args.rest()])
+    return onGroup(call, run, Number(time))
+  })
+}
+
+function readPosition({ args }: Call): Pick<Group, 'lastId' | 'entriesRead'> {
+  const given = args.bytes()
+  const lastId = Buffer.from(given.length === 0 ? stream.lastId : idFrom(given))
+  return { lastId, entriesRead: args.integer() }
+}
+
+function create(call: Call): null {
+  const { args, collection } = call
+  stream.open(collection)
+  const name = args.bytes()
+  const { lastId, entriesRead } = readPosition(call)
+  if (args.integer() !== 1 && collection.length === 0) return refuse(call, StreamRefusal.NoStream)
+  if (groups.find(name) !== null) return refuse(call, StreamRefusal.GroupExists)
+  collection.edit(2, HEAD_BYTES + bytesForName(name))
+  groups.create(name, lastId, entriesRead)
+  return saved(call)
+}
+
+function setId(call: Call, group: Group): null {
+  const position = readPosition(call)
+  call.collection.edit(0, 0)
+  groups.save({ ...group, ...position })
+  return saved(call)
+}
+
+function destroy(call: Call, group: Group): null {
+  call.collection.edit(0, 0)
+  groups.destroy(group)
+  call.count = 1
+  return saved(call)
+}
+
+function createConsumer(call: Call, group: Group, nowMs: number): null {
+  const name = call.args.bytes()
+  if (groups.findConsumer(group, name) !== null) return null
+  call.collection.edit(2, bytesForName(name))
+  groups.createConsumer(group, name, nowMs)
+  call.count = 1
+  return saved(call)
+}
+
+function deleteConsumer(call: Call, group: Group): null {
+  const consumer = groups.findConsumer(group, call.args.bytes())
+  if (consumer === null) return null
+  call.collection.edit(0, 0)
+  groups.deleteConsumer(group, consumer)
+  call.count = consumer.pending
+  return saved(call)
+}
+
+function saved(call: Call): null {
+  stream.save()
+  call.changed = true
+  return null
+}
+
+function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
+  const { args } = call
+  const deliveries = new Deliveries(call, stream, group)
+  deliveries.by(args.bytes(), nowMs)
+  const limit = args.integer()
+  const isAcknowledged = args.integer() === 1
+  const ids: Buffer[] = []
+  for (let more = stream.seekAfter(group.lastId); more && ids.length < limit; more = stream.next()) {
+    ids.push(Buffer.from(stream.entry.id))
+    // The remaining entries are left for the next command.
+    if (!deliveries.returnEntry(stream.entry.id, stream.entry.fields())) break
+  }
+  const progress = new Progress(stream)
+  for (const id of ids) {
+    progress.advance(group, id)
+    if (isAcknowledged) continue
+    deliveries.change(id, deliveries.find(id), { id, consumer: deliveries.consumer, deliveredMs: nowMs, deliveries: 1 })
+    deliveries.isActive = true
+  }
+  return deliveries.apply()
+}
+
+function readAgain(call: Call, group: Group, nowMs: number): ErrorCode | null {
+  const { args } = call
+  const deliveries = new Deliveries(call, stream, group)
+  const consumer = deliveries.by(args.bytes(), nowMs)
+  let left = args.integer()
+  const after = idFrom(args.bytes())
+  for (const id of consumer === null ? [] : groups.idsOf(consumer, after)) {
+    if (compareIds(id, after) === 0) continue
+    if (left-- <= 0) break
+    const before = deliveries.find(id) as Pending
+    const exists = stream.find(id)
+    if (exists) deliveries.change(id, before, { ...before, deliveredMs: nowMs, deliveries: before.deliveries + 1 })
+    if (!deliveries.returnEntry(id, exists ? stream.entry.fields() : null)) break
+  }
+  return deliveries.apply()
+}
+
+function acknowledge(call: Call, group: Group): ErrorCode | null {
+  const deliveries = new Deliveries(call, stream, group)
+  while (call.args.hasMore) {
+    const id = idFrom(call.args.bytes())
+    const before = deliveries.find(id)
+    if (before === null) continue
+    deliveries.change(id, before, null)
+    call.count++
+  }
+  return call.count === 0 ? null : deliveries.apply()
+}
+
+/** The part that `Claim` and `ClaimIdle` have in common. */
+class Claim extends Deliveries {
+  readonly minIdleMs: number
+  readonly options: number
+  deliveredMs: number
+  /** The new number of deliveries. Negative: one more than before. */
+  deliveries = UNKNOWN
+  readonly #nowMs: number
+
+  constructor(call: Call, group: Group, nowMs: number) {
+    super(call, stream, group)
+    this.by(call.args.bytes(), nowMs)
+    this.minIdleMs = call.args.integer()
+    this.options = call.args.integer()
+    this.deliveredMs = nowMs
+    this.#nowMs = nowMs
+  }
+
+  /** A pending entry that the stream no longer has is removed. */
+  take(id: Buffer, before: Pending | null): 'claimed' | 'deleted' | 'skipped' | 'too long' {
+    if (!stream.find(id)) {
+      this.change(id, before, null)
+      return 'deleted'
+    }
+    if (before === null && (this.options & ClaimOption.Force) === 0) return 'skipped'
+    if (before !== null && this.minIdleMs > 0 && this.#nowMs - before.deliveredMs < this.minIdleMs) return 'skipped'
+    const isJustId = (this.options & ClaimOption.JustId) !== 0
+    const deliveries = this.deliveries >= 0 ? this.deliveries : (before?.deliveries ?? 1) + (isJustId ? 0 : 1)
+    this.change(id, before, { id, consumer: this.consumer, deliveredMs: this.deliveredMs, deliveries })
+    this.isActive = true
+    return this.returnEntry(id, isJustId ? null : stream.entry.fields()) ? 'claimed' : 'too long'
+  }
+}
+
+function claim(call: Call, group: Group, nowMs: number): ErrorCode | null {
+  const { args } = call
+  const claimed = new Claim(call, group, nowMs)
+  const deliveredMs = (claimed.options & ClaimOption.IsIdleTime) === 0 ? args.integer() : nowMs - args.integer()
+  if (deliveredMs >= 0 && deliveredMs < nowMs) claimed.deliveredMs = deliveredMs
+  claimed.deliveries = args.integer()
+  const lastId = idFrom(args.bytes())
+  if (compareIds(lastId, group.lastId) > 0) group.lastId = lastId
+  while (args.hasMore) {
+    const id = idFrom(args.bytes())
+    if (claimed.take(id, claimed.find(id)) === 'too long') return 'MESSAGE_TOO_LARGE'
+  }
+  return claimed.apply()
+}
+
+function claimIdle(call: Call, group: Group, nowMs: number): ErrorCode | null {
+  const { args, results } = call
+  const claimed = new Claim(call, group, nowMs)
+  const from = idFrom(args.bytes())
+  let left = args.integer()
+  let attempts = left * ATTEMPTS_PER_CLAIM
+  let next = LOWEST_ID
+  const deleted: Buffer[] = []
+  for (const pending of groups.pendingOf(group, from)) {
+    if (left <= 0 || attempts-- <= 0) {
+      next = pending.id
+      break
+    }
+    const result = claimed.take(pending.id, pending)
+    if (result === 'skipped') continue
+    left = result === 'too long' ? 0 : left - 1
+    if (result === 'deleted') deleted.push(pending.id)
+    else call.count++
+  }
+  for (const id of [next, ...deleted]) writeString(results, id)
+  return claimed.apply()
+}
+
+function listPending(call: Call, group: Group, nowMs: number): ErrorCode | null {
+  const { args, results } = call
+  const [low, high] = [idFrom(args.bytes()), idFrom(args.bytes())]
+  let left = args.integer()
+  const minIdleMs = args.integer()
+  const only = args.hasMore ? groups.findConsumer(group, args.bytes()) : undefined
+  if (only === null) return null
+  const all =
+    only === undefined
+      ? groups.pendingOf(group, low)
+      : groups.idsOf(only, low).map((id) => groups.findPending(group, id) as Pending)
+  let consumer: Consumer | undefined
+  for (const pending of all) {
+    if (left <= 0 || compareIds(pending.id, high) > 0) break
+    const idleMs = Math.max(0, nowMs - pending.deliveredMs)
+    if (idleMs < minIdleMs) continue
+    left--
+    if (consumer?.number !== pending.consumer) consumer = groups.consumer(pending.consumer)
+    writeString(results, pending.id)
+    writeString(results, consumer.name)
+    addNumbers(call, pending.deliveredMs, idleMs, pending.deliveries)
+    if (results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
+  }
+  return null
+}
+
+function summarizePending(call: Call, group: Group): null {
+  const [first] = groups.pendingOf(group)
+  call.count = group.pending
+  if (first === undefined) return null
+  writeString(call.results, first.id)
+  writeString(call.results, groups.lastPending(group).id)
+  for (const { name, pending } of groups.consumersOf(group)) {
+    if (pending === 0) continue
+    writeString(call.results, name)
+    addNumbers(call, pending)
+  }
+  return null
+}
+
+function listConsumers(call: Call, group: Group, nowMs: number): null {
+  for (const { name, pending, seenMs, activeMs } of groups.consumersOf(group)) {
+    const inactiveMs = activeMs === UNKNOWN ? UNKNOWN : Math.max(0, nowMs - activeMs)
+    writeString(call.results, name)
+    addNumbers(call, pending, seenMs, activeMs, Math.max(0, nowMs - seenMs), inactiveMs)
+  }
+  return null
+}
+
+function listGroups(call: Call): null {
+  if (call.collection.length === 0) return refuse(call, StreamRefusal.NoStream)
+  const progress = new Progress(stream.open(call.collection))
+  for (const group of groups.all()) {
+    writeString(call.results, group.name)
+    writeString(call.results, group.lastId)
+    addNumbers(call, groups.consumersOf(group).length, group.pending, group.entriesRead, progress.lagOf(group))
+  }
+  return null
+}
+
+export const GROUP_COMMANDS = tableOf(GroupCommand, {
+  Create: writeRow(ValueKind.Stream, EventCode.StreamCreateGroup, create),
+  SetId: writing(EventCode.StreamSetGroupId, setId),
+  Destroy: writing(EventCode.StreamDestroyGroup, destroy),
+  CreateConsumer: withTime(GroupCommand.CreateConsumer, EventCode.StreamCreateConsumer, createConsumer),
+  DeleteConsumer: writing(EventCode.StreamDeleteConsumer, deleteConsumer),
+  Read: withTime(GroupCommand.Read, EventCode.StreamDelivery, read),
+  ReadAgain: withTime(GroupCommand.ReadAgain, EventCode.StreamDelivery, readAgain),
+  Acknowledge: writing(EventCode.StreamDelivery, acknowledge),
+  Claim: withTime(GroupCommand.Claim, EventCode.StreamDelivery, claim),
+  ClaimIdle: withTime(GroupCommand.ClaimIdle, EventCode.StreamDelivery, claimIdle),
+  Pending: reading(listPending),
+  PendingSummary: reading(summarizePending),
+  Consumers: reading(listConsumers),
+  List: readRow(ValueKind.Stream, listGroups),
+  Check: reading(() => null),
+})

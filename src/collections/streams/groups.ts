@@ -1,0 +1,258 @@
+/**
+ * Groups: the consumer groups of a stream, as items between its head and its nodes. Groups and
+ * consumers have numbers, so the size of a pending entry does not depend on their names.
+ *
+ *     section    key               value
+ *     Group      name              number | last delivered ID | f64 entries read | u32 pending
+ *     Name       group | name      number of the consumer
+ *     Consumer   consumer          f64 seen | f64 active | u32 pending | name
+ *     Pending    group | ID        consumer | f64 delivered | f64 deliveries
+ *     Owned      consumer | ID     empty
+ *
+ * Each lookup and each change costs O(log N). All methods move the cursor of the stream, and return
+ * copies. Methods that change something must follow `Collection.edit`.
+ */
+import { ByteReader, ByteWriter, compareBytes, NO_BYTES, startsWith } from '../../lib/bytes.ts'
+import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
+import { writeString } from '../item-encoding.ts'
+import { LOWEST_ID, Section, type Stream } from './stream.ts'
+
+export interface Group {
+  readonly name: Buffer
+  readonly number: number
+  lastId: Buffer
+  /** How many of all entries that were ever added come up to `lastId`. Can be `UNKNOWN`. */
+  entriesRead: number
+  pending: number
+}
+
+export interface Consumer {
+  readonly name: Buffer
+  readonly number: number
+  /** The times of its last attempt, and of the last one that got an entry, which can be `UNKNOWN`. */
+  seenMs: number
+  activeMs: number
+  pending: number
+}
+
+/** An entry that was delivered and is not acknowledged. The stream may no longer have it. */
+export interface Pending {
+  readonly id: Buffer
+  /** The number of the consumer. */
+  readonly consumer: number
+  readonly deliveredMs: number
+  readonly deliveries: number
+}
+
+export const UNKNOWN = -1
+/** The size of both items of a pending entry. */
+export const PENDING_BYTES = 72
+
+const NUMBER_BYTES = 6
+const value = new ByteWriter()
+const item = new ByteWriter()
+const reader = new ByteReader(NO_BYTES)
+
+/** At least the size of the items of a group or a consumer. */
+export function bytesForName(name: Buffer): number {
+  return 64 + 2 * name.length
+}
+
+export class Groups {
+  readonly #stream: Stream
+
+  constructor(stream: Stream) {
+    this.#stream = stream
+  }
+
+  find(name: Buffer): Group | null {
+    return this.#find(keyOf(Section.Group, null, name)) ? this.#readGroup() : null
+  }
+
+  /** In the order of their names. */
+  all(): Group[] {
+    return Array.from(this.#scan(keyOf(Section.Group, null)), () => this.#readGroup())
+  }
+
+  /** `Stream.save` must follow. */
+  create(name: Buffer, lastId: Buffer, entriesRead: number): Group {
+    const group = { name, number: this.#stream.nextNumber++, lastId, entriesRead, pending: 0 }
+    this.#stream.groups++
+    this.save(group)
+    return group
+  }
+
+  save({ name, number, lastId, entriesRead, pending }: Group): void {
+    value.u48(number).raw(lastId).f64(entriesRead).u32(pending)
+    this.#put(keyOf(Section.Group, null, name))
+  }
+
+  /** `Stream.save` must follow. */
+  destroy(group: Group): void {
+    const consumers = this.consumersOf(group)
+    for (const { number, pending } of consumers) {
+      this.#remove(keyOf(Section.Owned, number), pending)
+      this.#remove(keyOf(Section.Consumer, number))
+    }
+    this.#remove(keyOf(Section.Name, group.number), consumers.length)
+    this.#remove(keyOf(Section.Pending, group.number), group.pending)
+    this.#remove(keyOf(Section.Group, null, group.name))
+    this.#stream.groups--
+  }
+
+  findConsumer(group: Group, name: Buffer): Consumer | null {
+    return this.#find(keyOf(Section.Name, group.number, name)) ? this.consumer(this.#value().u48()) : null
+  }
+
+  /** The consumer must exist. */
+  consumer(number: number): Consumer {
+    this.#seek(keyOf(Section.Consumer, number))
+    const value = this.#value()
+    return { number, seenMs: value.f64(), activeMs: value.f64(), pending: value.u32(), name: copyOfRest(value) }
+  }
+
+  /** In the order of their names. */
+  consumersOf(group: Group): Consumer[] {
+    const numbers = Array.from(this.#scan(keyOf(Section.Name, group.number)), () => this.#value().u48())
+    return numbers.map((number) => this.consumer(number))
+  }
+
+  /** `Stream.save` must follow. */
+  createConsumer(group: Group, name: Buffer, seenMs: number): Consumer {
+    const consumer = { name, number: this.#stream.nextNumber++, seenMs, activeMs: UNKNOWN, pending: 0 }
+    value.u48(consumer.number)
+    this.#put(keyOf(Section.Name, group.number, name))
+    this.saveConsumer(consumer)
+    return consumer
+  }
+
+  saveConsumer({ name, number, seenMs, activeMs, pending }: Consumer): void {
+    value.f64(seenMs).f64(activeMs).u32(pending).raw(name)
+    this.#put(keyOf(Section.Consumer, number))
+  }
+
+  /** Also removes its pending entries. */
+  deleteConsumer(group: Group, consumer: Consumer): void {
+    for (const id of [...this.idsOf(consumer)]) this.#remove(keyOf(Section.Pending, group.number, id))
+    this.#remove(keyOf(Section.Owned, consumer.number), consumer.pending)
+    this.#remove(keyOf(Section.Consumer, consumer.number))
+    this.#remove(keyOf(Section.Name, group.number, consumer.name))
+    group.pending -= consumer.pending
+    this.save(group)
+  }
+
+  findPending(group: Group, id: Buffer): Pending | null {
+    return this.#find(keyOf(Section.Pending, group.number, id)) ? this.#readPending() : null
+  }
+
+  /** The group must have a pending entry. */
+  lastPending(group: Group): Pending {
+    this.#seek(keyOf(Section.Pending, group.number + 1))
+    this.#stream.collection.items.previous()
+    return this.#readPending()
+  }
+
+  /** The pending entries from an ID on. The caller may move the cursor between two of them. */
+  *pendingOf(group: Group, from: Buffer = LOWEST_ID): Generator<Pending, void, undefined> {
+    for (const _ of this.#scan(keyOf(Section.Pending, group.number), from)) yield this.#readPending()
+  }
+
+  /** Like `pendingOf`, for one consumer. */
+  *idsOf({ number }: Consumer, from: Buffer = LOWEST_ID): Generator<Buffer, void, undefined> {
+    for (const _ of this.#scan(keyOf(Section.Owned, number), from)) yield this.#idOfKey()
+  }
+
+  /**
+   * Adds (`before` is null), changes or removes (`after` is null) a pending entry. The caller
+   * updates the counts of the group and its consumers.
+   */
+  changePending(group: Group, before: Pending | null, after: Pending | null): void {
+    if (before !== null && before.consumer !== after?.consumer)
+      this.#remove(keyOf(Section.Owned, before.consumer, before.id))
+    if (after === null) {
+      if (before !== null) this.#remove(keyOf(Section.Pending, group.number, before.id))
+      return
+    }
+    if (before?.consumer !== after.consumer) this.#put(keyOf(Section.Owned, after.consumer, after.id))
+    value.u48(after.consumer).f64(after.deliveredMs).f64(after.deliveries)
+    this.#put(keyOf(Section.Pending, group.number, after.id))
+  }
+
+  #readGroup(): Group {
+    const { buffer, items } = this.#stream.collection
+    const value = this.#value()
+    return {
+      name: Buffer.from(buffer.subarray(items.keyStart + 1, items.keyEnd)),
+      number: value.u48(),
+      lastId: Buffer.from(value.raw(STREAM_ID_BYTES)),
+      entriesRead: value.f64(),
+      pending: value.u32(),
+    }
+  }
+
+  #readPending(): Pending {
+    const value = this.#value()
+    return { id: this.#idOfKey(), consumer: value.u48(), deliveredMs: value.f64(), deliveries: value.f64() }
+  }
+
+  #idOfKey(): Buffer {
+    const { buffer, items } = this.#stream.collection
+    return Buffer.from(buffer.subarray(items.keyEnd - STREAM_ID_BYTES, items.keyEnd))
+  }
+
+  #value(): ByteReader {
+    const { buffer, items } = this.#stream.collection
+    return reader.over(buffer, items.valueStart, items.valueEnd)
+  }
+
+  /** Stops at each item with this prefix, from the one whose key continues with `from`. */
+  *#scan(prefix: Buffer, from: Buffer = NO_BYTES): Generator<void, void, undefined> {
+    const { buffer, items } = this.#stream.collection
+    let more = this.#seek(Buffer.concat([prefix, from]))
+    for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
+      const { at, keyStart, keyEnd } = items
+      yield
+      if (items.at !== at) this.#seek(buffer.subarray(keyStart, keyEnd))
+    }
+  }
+
+  /** Moves to the first item from this key on. */
+  #seek(key: Buffer): boolean {
+    const { buffer, items } = this.#stream.collection
+    return items.seekFirst(() => compareBytes(buffer, items.keyStart, items.keyEnd, key, 0, key.length) < 0)
+  }
+
+  #find(key: Buffer): boolean {
+    return this.#seek(key) && this.#stream.collection.items.hasKey(key, 0, key.length)
+  }
+
+  /** Stores `value` under the key, and empties it. */
+  #put(key: Buffer): void {
+    const { items } = this.#stream.collection
+    writeString(item, key)
+    writeString(item, value.buffer, 0, value.length)
+    if (this.#find(key)) items.replace(item.buffer, 0, item.length)
+    else items.insert(item.buffer, 0, item.length)
+    value.recycle()
+    item.recycle()
+  }
+
+  /** Removes `count` items from this key on. */
+  #remove(key: Buffer, count: number = 1): void {
+    this.#seek(key)
+    this.#stream.collection.items.remove(count)
+  }
+}
+
+function keyOf(section: Section, number: number | null, rest: Buffer = NO_BYTES): Buffer {
+  const restAt = number === null ? 1 : 1 + NUMBER_BYTES
+  const key = Buffer.allocUnsafe(restAt + rest.length)
+  key[0] = section
+  if (number !== null) key.writeUIntBE(number, 1, NUMBER_BYTES)
+  key.set(rest, restAt)
+  return key
+}
+
+function copyOfRest(value: ByteReader): Buffer {
+  return Buffer.from(value.raw(value.remaining))
+}

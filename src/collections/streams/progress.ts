@@ -1,0 +1,47 @@
+/**
+ * Progress: how far a group has read, in numbers of entries. The rules are those of Redis
+ * (`t_stream.c`). They count nothing, so a number is `UNKNOWN` if deleted entries may be in the way.
+ */
+import { type Group, UNKNOWN } from './groups.ts'
+import { compareIds, LOWEST_ID, type Stream } from './stream.ts'
+
+export class Progress {
+  /** The ID of the first entry, or 0-0. */
+  readonly firstId: Buffer
+  readonly #stream: Stream
+
+  /** Moves the cursor of the stream. */
+  constructor(stream: Stream) {
+    this.#stream = stream
+    this.firstId = stream.first() ? Buffer.from(stream.entry.id) : LOWEST_ID
+  }
+
+  /** The group reads its next entry. */
+  advance(group: Group, id: Buffer): void {
+    group.entriesRead = this.#isCounted(group) ? group.entriesRead + 1 : this.entriesUpTo(id)
+    group.lastId = id
+  }
+
+  /** The number of entries that the group has not read. */
+  lagOf(group: Group): number {
+    const { entriesAdded, length } = this.#stream
+    if (length === 0) return 0
+    const read = this.#isCounted(group) ? group.entriesRead : this.entriesUpTo(group.lastId)
+    return read === UNKNOWN ? UNKNOWN : entriesAdded - read
+  }
+
+  /** Whether the group knows what it has read, and no later entry was deleted or trimmed. */
+  #isCounted({ entriesRead, lastId }: Group): boolean {
+    if (entriesRead === UNKNOWN || compareIds(lastId, this.firstId) < 0) return false
+    return compareIds(this.#stream.maxDeletedId, lastId) < 0
+  }
+
+  entriesUpTo(id: Buffer): number {
+    const { entriesAdded, length, lastId, maxDeletedId } = this.#stream
+    const toLast = compareIds(id, lastId)
+    if (toLast >= 0) return toLast === 0 ? entriesAdded : UNKNOWN
+    const toFirst = compareIds(id, this.firstId)
+    if (toFirst > 0 || compareIds(maxDeletedId, this.firstId) >= 0) return UNKNOWN
+    return entriesAdded - length + (toFirst === 0 ? 1 : 0)
+  }
+}
