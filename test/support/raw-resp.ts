@@ -105,6 +105,8 @@ export class RawClient {
       this.#wanted = count
       this.#settle = { resolve, reject }
     })
+    // The connection can close while the chunks are sent.
+    answered.catch(() => {})
     const late = setTimeout(
       () => this.#fail(new Error(`${this.#replies.length} of ${count} replies came in time`)),
       this.#answerMs,

@@ -1,0 +1,71 @@
+/** What consumer groups cost, and what happens when their stream is full. */
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { GroupCommand, StreamCommand, StringReader, TrimBy } from '../../src/collections/index.ts'
+import type { ErrorCode } from '../../src/model/errors.ts'
+import { StoredCollection } from './stored.ts'
+
+const test = suite('consumer groups')
+
+function add(stored: StoredCollection): ErrorCode | null {
+  return stored.run(StreamCommand.Add, '', String(TrimBy.Length), '0', '0', 'job', 'x'.repeat(100))
+}
+
+function read(stored: StoredCollection, count: number): ErrorCode | null {
+  return stored.run(GroupCommand.Read, '', 'group', 'consumer', String(count), '0')
+}
+
+/** Reads and acknowledges one entry. */
+function consume(stored: StoredCollection): void {
+  assert.equal(read(stored, 1), null)
+  const id = Buffer.from(new StringReader(stored.runner.results.view()).bytes())
+  assert.equal(stored.run(GroupCommand.Acknowledge, 'group', id), null)
+  assert.equal(stored.runner.count, 1)
+}
+
+function streamOf(entries: number): StoredCollection {
+  const stored = new StoredCollection()
+  stored.run(GroupCommand.Create, 'group', '', '-1', '1')
+  for (let i = 0; i < entries; i++) add(stored)
+  return stored
+}
+
+/** The items that are examined to read and acknowledge 500 entries. */
+function stepsWith(pending: number): number {
+  const stored = streamOf(pending + 500)
+  read(stored, pending)
+  const { items } = stored.runner.collection
+  const [seekFirst, next] = [items.seekFirst.bind(items), items.next.bind(items)]
+  let steps = 0
+  items.seekFirst = (isBefore) => seekFirst(() => ++steps > 0 && isBefore())
+  items.next = () => ++steps > 0 && next()
+  stored.copies = 0
+  for (let i = 0; i < 500; i++) consume(stored)
+  assert.ok(stored.copies <= 1, `${stored.copies} copies`)
+  return steps
+}
+
+test('an entry takes at most twice as many steps with 50,000 others pending as with 100', () => {
+  const [few, many] = [stepsWith(100), stepsWith(50_000)]
+  assert.ok(many <= 2 * few, `${many} and ${few} steps`)
+})
+
+test('a stream that may not grow for new entries can still be read', () => {
+  const stored = streamOf(2000)
+  stored.runner.collection.mayGrow = () => false
+  while (add(stored) === null);
+  assert.equal(read(stored, 40), null)
+  for (let i = 0; i < 100; i++) consume(stored)
+})
+
+test('a read without room for its reply or its pending entries changes nothing', () => {
+  const stored = streamOf(2000)
+  const before = Buffer.from(stored.value as Buffer)
+  stored.runner.collection.mayGrow = () => false
+  assert.equal(read(stored, 2000), 'OUT_OF_MEMORY')
+  stored.runner.mayReturn = () => false
+  assert.equal(read(stored, 1), 'MESSAGE_TOO_LARGE')
+  assert.ok(stored.value?.equals(before))
+})
+
+test.run()
