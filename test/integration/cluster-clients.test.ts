@@ -150,7 +150,7 @@ skipIf(missing('redis-cli'), test)(
       assert.match(info, /cluster_slots_assigned:16384/)
       assert.match(await cli(first, 'clusterPort', 'INFO', 'cluster'), /cluster_enabled:1/)
       assert.match(await cli(first, 'respPort', 'INFO', 'cluster'), /cluster_enabled:0/)
-      assert.is((await cli(first, 'respPort', 'CLUSTER', 'NODES')).split('\n').length, 3)
+      assert.is((await cli(first, 'clusterPort', 'CLUSTER', 'NODES')).split('\n').length, 3)
     })
   },
 )

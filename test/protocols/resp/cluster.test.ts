@@ -185,18 +185,34 @@ function threeRanges(): FakeTopology {
   return topology
 }
 
-test('CLUSTER SLOTS lists primaries without replicas, in both protocols, on both ports', async () => {
-  const { plain, cluster } = await start(threeRanges())
+test('CLUSTER SLOTS lists primaries without replicas, in both protocols', async () => {
+  const { cluster } = await start(threeRanges())
   const node = (name: string, none: string): string =>
     `*4\r\n$${5 + name.length}\r\nhost-${name}\r\n:6380\r\n$40\r\n${idOf(name)}\r\n${none}\r\n`
   const expected = (none: string): string =>
     `*3\r\n*3\r\n:0\r\n:99\r\n${node('fake', none)}` +
     `*3\r\n:100\r\n:100\r\n${node('other', none)}*3\r\n:201\r\n:16383\r\n${node('fake', none)}`
-  await plain.ask('CLUSTER SLOTS', expected('*0'))
   await cluster.ask('CLUSTER SLOTS\nCLUSTER SLOTS', expected('*0').repeat(2))
   cluster.send('HELLO 3\r\nPING\r\n')
   await cluster.readTo('+PONG\r\n')
   await cluster.ask('CLUSTER SLOTS', expected('%0'))
+})
+
+test('to the probes of clients, the standalone port is one server without cluster support', async () => {
+  const { plain } = await start(threeRanges())
+  for (const map of ['SLOTS', 'SHARDS', 'NODES'])
+    await plain.ask(`CLUSTER ${map}`, '-ERR This instance has cluster support disabled\r\n')
+  await plain.ask('CONFIG GET cluster-enabled', '*2\r\n$15\r\ncluster-enabled\r\n$2\r\nno\r\n')
+  await plain.ask('CLUSTER KEYSLOT a\nSELECT 1', ':15495\r\n+OK\r\n')
+  plain.send('HELLO 2\r\nINFO\r\nSENTINEL MASTERS\r\nPING\r\n')
+  const replies = await plain.readTo('+PONG\r\n')
+  for (const part of [
+    'mode\r\n$10\r\nstandalone',
+    'redis_mode:standalone',
+    'cluster_enabled:0',
+    '-ERR unknown command',
+  ])
+    assert.match(replies, part)
 })
 
 test('CLUSTER NODES, SHARDS and INFO list live and missing members, but not those that left', async () => {

@@ -1,6 +1,7 @@
 /**
  * CLUSTER and its kin: the map of the cluster for clients that go to the right member by
- * themselves, on every port of the RESP server.
+ * themselves. Clients switch to cluster mode if they get one of the maps of Redis, so the port for
+ * standalone clients refuses these.
  */
 import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'
@@ -72,9 +73,17 @@ const evictions = onAllMembers(evictionsHere, (reply, parts) => {
 
 export const CLUSTER_COMMANDS: readonly CommandRow[] = [
   containerRow('CLUSTER', 'cluster', '3.0.0', 'Container for cluster commands.', [
-    row('SLOTS', 2, PLAIN, 'Returns the slot ranges with their primaries.', '', '3.0.0', rendered(SLOTS)),
-    row('SHARDS', 2, PLAIN, 'Returns the slots of each member.', '', '7.0.0', rendered(SHARDS)),
-    row('NODES', 2, PLAIN, 'Returns the members and their slots, one per line.', '', '3.0.0', rendered(NODES)),
+    row('SLOTS', 2, PLAIN, 'Returns the slot ranges with their primaries. Only on port 6380.', '', '3.0.0', map(SLOTS)),
+    row('SHARDS', 2, PLAIN, 'Returns the slots of each member. Only on port 6380.', '', '7.0.0', map(SHARDS)),
+    row(
+      'NODES',
+      2,
+      PLAIN,
+      'Returns the members and their slots, one per line. Only on port 6380.',
+      '',
+      '3.0.0',
+      map(NODES),
+    ),
     row('OWNERS', 2, PLAIN, 'Returns the primary of each slot, one byte per slot.', '', '0.1.0', rendered(OWNERS)),
     row('COPIES', 2, PLAIN, 'Returns the slots that each member has a copy of.', '', '0.1.0', rendered(COPIES)),
     row(
@@ -171,6 +180,13 @@ function ok({ reply }: Call): void {
 
 function rendered(shape: RenderedReply): SessionCommand['run'] {
   return ({ cache, reply }) => shape.write(reply, cache.topology.snapshot())
+}
+
+function map(shape: RenderedReply): SessionCommand['run'] {
+  return (call) => {
+    if (!call.session.server.cluster) throw new ReplyError('ERR This instance has cluster support disabled')
+    rendered(shape)(call)
+  }
 }
 
 function keysInSlot({ args, cache, session, reply }: Call): void {
