@@ -60,6 +60,48 @@ function fill(run: Cluster, value: string, count: number = MANY): void {
   run.clock.advance(2000)
 }
 
+const FLUSH = `local at, pages = '0', 0
+repeat
+  local page = redis.call('SCAN', at, 'MATCH', ARGV[1])
+  at, pages = page[1], pages + 1
+  for _, key in ipairs(page[2]) do redis.call('DEL', key) end
+until at == '0'
+return pages`
+
+test('a script that scans many keys runs in steps at the primary, and one that scans few stays atomic', async () => {
+  const scene = start()
+  for (const name of scene.names) {
+    fill(scene.run, 'value', 5000)
+    const say = await scene.connect(name)
+    await say('CLIENT ACK ALL')
+    assert.is(await say('EVAL', FLUSH, '0', 'key:1*'), ':1')
+    const startedMs = scene.run.clock.now()
+    assert.match(await say('EVAL', FLUSH, '0', 'key:*'), /^:[2-9]$/)
+    assert.ok(scene.run.clock.now() - startedMs < 1000, 'no round trip for each key')
+    for (const { node } of scene.run.instances.values()) assert.is(node.store.slotLive(UNSHARDED_SLOT, 0), 0)
+  }
+})
+
+test('a script that has written is not started again, however many keys it scans', async () => {
+  const scene = start()
+  fill(scene.run, 'value', 3000)
+  const say = await scene.connect(replicaOf(scene.run).name)
+  assert.is(await say('EVAL', `redis.call('INCR', 'runs') ${FLUSH}`, '0', 'key:*'), ':1')
+  assert.is(await say('GET runs'), '$1 1')
+})
+
+test('a scan that loops is stopped within 3 s, and one whose primary dies is an error', async () => {
+  const scene = start()
+  fill(scene.run, 'value', 2100)
+  const say = await scene.connect(replicaOf(scene.run).name)
+  const endless = `redis.call('SCAN', 0) while true do redis.call('DBSIZE') end`
+  const startedMs = scene.run.clock.now()
+  assert.match(await say('EVAL', endless, '0'), /^-ERR The script ran for too long/)
+  assert.ok(scene.run.clock.now() - startedMs < 3000)
+  scene.run.clock.after(500, () => scene.run.kill(primaryOf(scene.run).name))
+  assert.match(await say('EVAL', endless, '0'), /^-OUTCOMEUNKNOWN /)
+})
+
 test('scripts use any key of the database through any member, also without declaring one', async () => {
   const scene = start()
   for (const name of scene.names) {

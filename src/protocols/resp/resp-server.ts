@@ -206,7 +206,8 @@ export class RespServer {
       table,
       atomic: this.#atomic,
       logger: options.logger,
-      session: (user) => scriptSession(this.#context.server, options.cache, user),
+      clock: options.clock,
+      session: (user, fail) => scriptSession(this.#context.server, options.cache, user, fail),
       maxReplyBytes: options.clientMemory.maxResponseBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)

@@ -219,6 +219,8 @@ export interface Call {
   readonly reply: ReplyWriter
   /** The caller is a script with keys, which gets an error in place of a deferred reply. */
   readonly mustNotWait?: boolean
+  /** The caller is a script. */
+  readonly isOfScript?: boolean
   /**
    * Defers the reply. The returned arguments stay valid until `finish`. The next command of the
    * client is executed after `finish`.

@@ -4,14 +4,17 @@
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
  * keys, and each `redis.call` returns at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own. In a database that is not sharded, every
- * script is an atomic request at the primary, on any key.
+ * script is an atomic request at the primary, on any key. Only one that scans many keys before
+ * its first write is not (`long-scans.ts`).
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
 import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../../cache/response-room.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Clock } from '../../../lib/clock.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import { isSharded, slotIn } from '../../../model/slot.ts'
+import { CacheError, ERRORS } from '../../../model/errors.ts'
+import { isSharded, slotIn, UNSHARDED_SLOT } from '../../../model/slot.ts'
 import {
   MEMORY_PER_REPLY_BYTE,
   MIN_MEMORY_BYTES,
@@ -30,6 +33,7 @@ import {
   UnknownCommandError,
 } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
+import { isLongScan } from '../commands/keys/keyspace.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
 import {
@@ -47,17 +51,19 @@ import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '.
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import { errorOf } from '../wire/reply-writer.ts'
+import { LongScans, ScanProgress, type StartScan } from './long-scans.ts'
 import type { ScriptCache } from './script-cache.ts'
 
 export interface ScriptRunnerOptions {
   readonly cache: Cache
+  readonly clock: Clock
   readonly engine: ScriptEngine
   readonly scripts: ScriptCache
   readonly table: CommandTable
   readonly atomic: AtomicCommands
   readonly logger: Logger
   /** Stands for the client of another member who has this user. */
-  readonly session: (user: string) => Session
+  readonly session: (user: string, fail?: (error: unknown) => void) => Session
   /** Limit for the reply to one command of a script. */
   readonly maxReplyBytes: number
 }
@@ -69,6 +75,8 @@ interface Atomic {
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** The script runs at the primary of all keys of its database. */
   readonly hasDatabase: boolean
+  /** The script has had no effect so far, and can begin again as a long scan. */
+  mayRestart: boolean
   /** `null` unless the script may run several times. */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -80,6 +88,7 @@ interface Context {
   /** `null`: each command is a request of its own. */
   readonly atomic: Atomic | null
   readonly writer?: ScriptWriter
+  readonly progress?: ScanProgress | undefined
 }
 
 /** The requester of the writes of a script without keys, which waits for the disk at its end. */
@@ -111,6 +120,13 @@ class ScriptWriter implements Requester {
   }
 }
 
+/** Ends the atomic run of a script that is a long scan. */
+class LongScanFound extends Error {}
+
+/** In place of a reply: this byte, which begins no reply, and the name of the primary. */
+const LONG_SCAN = 0
+/** How long the writes of a long scan may take to reach a replica. */
+const CONFIRM_MS = 5000
 const SHA_LENGTH = 40
 const LENGTH_BYTES = 4
 /** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
@@ -136,10 +152,12 @@ export class ScriptRunner implements Scripts {
   /** For commands that reply at once. */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
+  readonly #longScans: LongScans
 
   constructor(options: ScriptRunnerOptions) {
     this.#options = options
-    const { atomic, cache } = options
+    const { atomic, cache, clock } = options
+    this.#longScans = new LongScans(cache, clock, this.#startLongScan)
     cache.handleAtomic((request, keys, execute, database) => {
       if (request[0] === COMMANDS_REQUEST)
         return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
@@ -147,6 +165,7 @@ export class ScriptRunner implements Scripts {
         execute,
         database,
         spansSlots: false,
+        isWholeRequest: true,
         time: { startedMs: null },
         effects: [],
       })
@@ -157,7 +176,11 @@ export class ScriptRunner implements Scripts {
     this.#admit(call, done, (input, readOnly) => {
       if (call.keys.length === 0 && isSharded(call.session.database))
         this.#runInSlices(call.session, input, readOnly, done)
-      else this.#runAsUnit(call, this.#prepared(call.session, input, readOnly), done)
+      else
+        this.#runAsUnit(call, this.#prepared(call.session, input, readOnly), (reply) => {
+          if (typeof reply === 'string' || reply[0] !== LONG_SCAN) done(reply)
+          else this.#runAsLongScan(call.session, reply.toString('utf8', 1), input, readOnly, done)
+        })
     })
   }
 
@@ -234,9 +257,15 @@ export class ScriptRunner implements Scripts {
     else this.#find(sha, session.barrier.around(found))
   }
 
-  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
+  #runInSlices(
+    session: Session,
+    input: ScriptInput,
+    readOnly: boolean,
+    done: (reply: Buffer | string) => void,
+    progress?: ScanProgress,
+  ): void {
     const writer = new ScriptWriter(session)
-    const client = this.#clientOf({ session, readOnly, atomic: null, writer })
+    const client = this.#clientOf({ session, readOnly, atomic: null, writer, progress })
     const finish = (reply: Buffer): void => {
       if (writer.hasWritten)
         session.cache.cluster.sync((error) => done(error === null ? reply : errorText(error, Op.Get)))
@@ -255,7 +284,75 @@ export class ScriptRunner implements Scripts {
       })
   }
 
-  #runAsUnit({ session, keys }: ScriptCall, script: PreparedScript, done: (reply: Buffer | string) => void): void {
+  #runAsLongScan(
+    session: Session,
+    primary: string,
+    input: ScriptInput,
+    readOnly: boolean,
+    done: (reply: Buffer) => void,
+  ): void {
+    const request = new ByteWriter().u8(session.database).u8(readOnly ? AckMode.Local : session.ack)
+    request.block(encodeRequest(input, readOnly))
+    for (const key of input.keys) request.block(key)
+    const id = `${session.id} ${this.#options.engine.newSeed()}`
+    this.#longScans.run(primary, id, request.toBuffer(), session, session.barrier.around(done))
+  }
+
+  readonly #startLongScan: StartScan = (request, done) => {
+    const { cache, clock, logger } = this.#options
+    try {
+      const reader = new ByteReader(request)
+      const [database, ack, encoded] = [reader.u8(), reader.u8() as AckMode, reader.block()]
+      const keys: Buffer[] = []
+      while (reader.remaining > 0) keys.push(reader.block())
+      const { input, readOnly } = this.#decode(encoded, keys)
+      const session = this.#options.session(input.user, (error) => {
+        logger.error({ err: error }, 'internal error')
+        session.gone = true
+      })
+      session.select(database)
+      // The script waits for the replicas once, at its end.
+      session.ack = AckMode.Local
+      const sinceMs = cache.cluster.turnMs
+      const finish = (reply: Buffer | string): void =>
+        this.#confirm(session, ack, sinceMs, (error) => {
+          const result = error ?? reply
+          done(typeof result === 'string' ? errorReply(result) : result)
+        })
+      this.#runInSlices(session, input, readOnly, finish, new ScanProgress(session.cache, clock))
+      return () => {
+        session.gone = true
+      }
+    } catch (error) {
+      done(this.#failure(error))
+      return () => {}
+    }
+  }
+
+  /** Waits until the replicas have the writes of a long scan. `done` gets the text of an error. */
+  #confirm(session: Session, ack: AckMode, sinceMs: number, done: (error: string | null) => void): void {
+    if (ack === AckMode.Local) {
+      done(null)
+      return
+    }
+    // Only this notices a failover since the first write.
+    session.cache.cluster.confirm([UNSHARDED_SLOT], sinceMs, 1, CONFIRM_MS, (replicas) => {
+      if (replicas === 0) return done(errorText(new CacheError('NOT_CONFIRMED', ERRORS.NOT_CONFIRMED.meaning), Op.Get))
+      if (ack !== AckMode.All) return done(null)
+      // The acknowledgement of a script covers all earlier writes.
+      session.ack = ack
+      const empty = { script: parseScript(NO_BYTES), user: nameOf(session), keys: [], args: [], protocol: 2 } as const
+      this.#runAsUnit({ session, keys: [] }, this.#prepared(session, empty, false), (reply) =>
+        done(typeof reply === 'string' ? reply : null),
+      )
+    })
+  }
+
+  #runAsUnit(
+    { session, keys }: Pick<ScriptCall, 'session' | 'keys'>,
+    script: PreparedScript,
+    done: (reply: Buffer | string) => void,
+  ): void {
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
     const { database } = session
@@ -272,7 +369,7 @@ export class ScriptRunner implements Scripts {
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
         effects.length = 0
-        reply = script.run({ execute, database, spansSlots, time: { startedMs: null }, effects })
+        reply = script.run({ execute, database, spansSlots, isWholeRequest: true, time: { startedMs: null }, effects })
         // The reply may have to wait for a replica.
         if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
       },
@@ -314,11 +411,15 @@ export class ScriptRunner implements Scripts {
           result = reply
         }
         const args = argumentsOf(request, 0, request.length, new Arguments())
-        this.#command(context, args, new CommandReply(protocol), (reply) => done(reply))
+        this.#command(context, args, new CommandReply(protocol), (reply) => {
+          context.progress?.replied(args, reply)
+          done(reply)
+        })
         return result ?? new Promise((resolve) => (done = resolve))
       },
       countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
       gone: () => session.gone,
+      isStuck: () => context.progress?.isStuck === true,
       ownBytes: () => context.writer?.ownBytes ?? 0,
     }
   }
@@ -326,18 +427,23 @@ export class ScriptRunner implements Scripts {
   /** Runs a script that another member has sent. */
   readonly #serve: ServeScript = (request, routedKeys, unit) => {
     try {
-      const reader = new ByteReader(request)
-      const readOnly = reader.u8() === 1
-      const protocol = reader.u8() as Protocol
-      const keys = routedKeys.slice(0, reader.u32())
-      const script = this.#options.scripts.keep(reader.block())
-      const args: Buffer[] = []
-      for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
-      const user = reader.text()
-      return this.#runAtomically(this.#options.session(user), { script, user, keys, args, protocol }, readOnly, unit)
+      const { input, readOnly } = this.#decode(request, routedKeys)
+      return this.#runAtomically(this.#options.session(input.user), input, readOnly, unit)
     } catch (error) {
       return this.#failure(error)
     }
+  }
+
+  /** Reads the result of `encodeRequest`. The keys of the script are the first of `routedKeys`. */
+  #decode(request: Buffer, routedKeys: readonly Buffer[]): { input: ScriptInput; readOnly: boolean } {
+    const reader = new ByteReader(request)
+    const readOnly = reader.u8() === 1
+    const protocol = reader.u8() as Protocol
+    const keys = routedKeys.slice(0, reader.u32())
+    const script = this.#options.scripts.keep(reader.block())
+    const args: Buffer[] = []
+    for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
+    return { input: { script, user: reader.text(), keys, args, protocol }, readOnly }
   }
 
   /** `times`: the replies to TIME in earlier runs, so that the script repeats its commands. */
@@ -361,7 +467,13 @@ export class ScriptRunner implements Scripts {
     const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
     const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
     const hasDatabase = !isSharded(unit.database) && !mayRepeat
-    const atomic = { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, repeats }
+    const atomic = {
+      execute,
+      mayUse: this.#usable(input.keys, unit),
+      hasDatabase,
+      mayRestart: hasDatabase && unit.isWholeRequest === true,
+      repeats,
+    }
     const context = { session, readOnly, atomic }
     // A transaction executes SELECT after its unit.
     const { database } = session
@@ -374,6 +486,8 @@ export class ScriptRunner implements Scripts {
         unit.time,
       )
     } catch (error) {
+      if (error instanceof LongScanFound)
+        return Buffer.from(String.fromCharCode(LONG_SCAN) + session.cache.topology.self)
       return this.#failure(error)
     } finally {
       if (unit.database !== database) session.select(database)
@@ -395,6 +509,13 @@ export class ScriptRunner implements Scripts {
 
   /** Executes a command of an atomic script. */
   #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
+    if (
+      context.atomic?.mayRestart &&
+      args.is(0, 'SCAN') &&
+      args.count > 1 &&
+      isLongScan({ args, cache: context.session.cache })
+    )
+      throw new LongScanFound()
     let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
@@ -445,6 +566,7 @@ export class ScriptRunner implements Scripts {
       rememberKeys(session, command, args)
       if (readOnly && (command.writes || command.publishes))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+      if (atomic !== null && (command.writes || command.publishes)) atomic.mayRestart = false
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
@@ -461,7 +583,7 @@ export class ScriptRunner implements Scripts {
           effects.push({ run: () => this.#command(once, call.args, new CommandReply(), () => {}), totalBytes })
           writer.integer(0)
           finish()
-        } else if (runDirect(command, { ...call, mustNotWait: atomic !== null }, finish)) finish()
+        } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
       } else if (atomic === null) {
         new TransactionRun({
           queue: [{ command, args }],

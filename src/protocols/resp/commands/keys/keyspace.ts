@@ -26,6 +26,13 @@ const MAX_DRAWS = 20
 
 /** Larger values of COUNT have the same effect. */
 const MAX_COUNT = 10_000
+/** Each page asks all members, and a script asks for one page after the other. */
+const MIN_COUNT_IN_SCRIPTS = 1000
+/**
+ * An atomic script may examine this many keys with SCAN. Higher: more scripts stay atomic, and one
+ * that deletes all of them can reach its time limit on a busy machine.
+ */
+const MAX_ATOMIC_SCAN_KEYS = 2000
 
 /** Returns the prefix that all keys matching the pattern have. */
 export function literalPrefix(pattern: Buffer): Buffer {
@@ -107,6 +114,18 @@ function runScanLocally(call: LocalCall): void {
   writeKeys()
 }
 
+/** Whether SCAN with these arguments would examine too many keys of `Cache.local` for one turn. */
+export function isLongScan({ args, cache }: Pick<Call, 'args' | 'cache'>): boolean {
+  let left = MAX_ATOMIC_SCAN_KEYS
+  try {
+    cache.local.visit(literalPrefix(keyScanOptions(args, cache.limits).pattern ?? NO_BYTES), () => --left >= 0)
+  } catch (error) {
+    // The command fails again when it is executed.
+    if (!(error instanceof ReplyError)) throw error
+  }
+  return left < 0
+}
+
 function runRandomKeyLocally(call: LocalCall): void {
   const drawn = call.cache.local.randomKey()
   const first = { matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES }
@@ -121,7 +140,7 @@ function runScan(call: Call): void {
   const later = call.later()
   const { cursor, count, pattern, type } = keyScanOptions(later.args, limits)
   const matches = matcherOf(pattern, type)
-  call.cache.scanSlots(cursor, count, (error, page) => {
+  call.cache.scanSlots(cursor, call.isOfScript ? Math.max(count, MIN_COUNT_IN_SCRIPTS) : count, (error, page) => {
     if (error !== null) return finishWithError(later, error)
     const { entries, cursor: next } = page
     const found: Entry[] = []
