@@ -48,10 +48,11 @@ export interface ProtocolServersOptions {
 const HTTP_IDLE_MS = 100_000
 
 /**
- * The IDs of Redis clients begin at a random number. Through a Service, CLIENT KILL, CLIENT UNBLOCK
- * and the REDIRECT of tracking may reach another member, where an ID must not name another client.
+ * The IDs of Redis clients begin at a random number, because commands such as CLIENT KILL name a
+ * connection at any member. Two members that have had a million connections each share an ID with
+ * a chance of 1 in 35 million. Lua and JavaScript print all digits of such a number.
  */
-const MAX_CLIENT_ID_BASE = 2 ** 30
+const MAX_CLIENT_ID_BASE = 2 ** 46
 
 export class ProtocolServers {
   /** Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. */

@@ -32,7 +32,7 @@ test('CONFIG SET, a subscription and a change at three members lead to one notif
   for (const client of [settings, subscriber, writer]) client.destroy()
 })
 
-test('the ID of a client names no client of another member, so REDIRECT fails there', async () => {
+test('the ID of a client names no client of another member, and REDIRECT finds it from there', async () => {
   const [here, there] = [await connect('jackdaw-0'), await connect('jackdaw-1')]
   const ids: number[] = []
   for (const client of [here, there]) {
@@ -41,7 +41,7 @@ test('the ID of a client names no client of another member, so REDIRECT fails th
   }
   const [id, otherId] = ids as [number, number]
   assert.ok(Math.abs(id - otherId) > 100, `${ids}`)
-  await there.ask(`CLIENT TRACKING ON REDIRECT ${id}`, '-ERR The client ID you want redirect to does not exist\r\n')
+  await there.ask(`CLIENT TRACKING ON REDIRECT ${id}`, '+OK\r\n')
   for (const client of [here, there]) client.destroy()
 })
 

@@ -719,6 +719,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #stopMessages(): void {
     const { trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)
+    this.session.tracking?.close()
     tracking.turnOff(this.session)
     unsubscribeAll(this.session)
     this.session.watches = []

@@ -55,6 +55,7 @@ import { ErrorStats } from './session/error-stats.ts'
 import { KeyTracking } from './session/key-tracking.ts'
 import { KeyspaceEvents } from './session/keyspace-events.ts'
 import { MEMBER_CHANNEL, PubSub, SHARD_CHANNEL } from './session/pubsub.ts'
+import { RemoteReceivers } from './session/remote-receivers.ts'
 import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
 import { SubscriberHandover } from './session/subscriber-handover.ts'
 import { SubscriptionReports } from './session/subscription-reports.ts'
@@ -137,6 +138,7 @@ export class RespServer {
   readonly #subscriptions: SubscriptionReports
   readonly #handover: SubscriberHandover
   readonly #tracking: KeyTracking
+  readonly #remoteReceivers: RemoteReceivers
   readonly #keyspaceEvents: KeyspaceEvents
   readonly #trace: CommandTrace
   readonly #scripts: ScriptCache
@@ -190,6 +192,7 @@ export class RespServer {
     this.#pubsub = new PubSub(options.clock)
     this.#subscriptions = new SubscriptionReports(options.cache.cluster, this.#pubsub, options.clock)
     this.#tracking = new KeyTracking(options.cache.cluster, options.clock)
+    this.#remoteReceivers = new RemoteReceivers(options.cache, options.clock, this.#sessions)
     this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
     this.#requestPool = new InFlightRequestPool(options.clock)
     this.#trace = new CommandTrace(options.clock, options.requests)
@@ -380,6 +383,7 @@ export class RespServer {
       pubsub: this.#pubsub,
       subscriptions: this.#subscriptions,
       tracking: this.#tracking,
+      remoteReceivers: this.#remoteReceivers,
       keyspaceEvents: this.#keyspaceEvents,
       leases: this.#leases,
       trace: this.#trace,

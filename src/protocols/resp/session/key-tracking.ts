@@ -91,6 +91,7 @@ export class KeyTracking implements ChangeListener {
   turnOn(session: TrackedSession, options: TrackingOptions, prefixes: readonly string[], ready: () => void): void {
     session.tracking ??= new TrackedClient(session, options, this)
     const client = session.tracking
+    client.link?.detach(client)
     client.options = options
     client.isRedirectBroken = false
     this.#clients.set(session.id, client)
@@ -113,6 +114,7 @@ export class KeyTracking implements ChangeListener {
     const client = session.tracking
     if (client === null) return
     session.tracking = null
+    client.link?.detach(client)
     this.#clients.delete(session.id)
     this.#changed.delete(client)
     for (const name of client.prefixes) {

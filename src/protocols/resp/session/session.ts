@@ -21,6 +21,7 @@ import type { KeyTracking } from './key-tracking.ts'
 import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
 import { describeRefusal, type ErrorSource } from './refusals.ts'
+import type { RemoteReceivers } from './remote-receivers.ts'
 import type { SubscriberHandover } from './subscriber-handover.ts'
 import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
@@ -186,6 +187,7 @@ export interface RespServerState {
   readonly pubsub: PubSub
   readonly subscriptions: SubscriptionReports
   readonly tracking: KeyTracking
+  readonly remoteReceivers: RemoteReceivers
   readonly keyspaceEvents: KeyspaceEvents
   readonly leases: LeaseReads
   readonly trace: CommandTrace

@@ -29,7 +29,7 @@ export interface TrackedSession {
   readonly protocol: 2 | 3
   readonly subscriptions: number
   readonly cache: { readonly topology: { readonly self: string } }
-  readonly control: { readonly ended: boolean; send(write: (reply: ReplyWriter) => void): void }
+  readonly control: { readonly ended: boolean; end(): void; send(write: (reply: ReplyWriter) => void): void }
   readonly server: { readonly sessions: ReadonlyMap<number, TrackedSession> }
   tracking: TrackedClient | null
 }
@@ -47,6 +47,12 @@ interface KeyTable {
   remember(key: string, client: TrackedClient): void
 }
 
+/** The way to a receiver at another member. See `remote-receivers.ts`. */
+export interface ReceiverLink {
+  send(client: TrackedClient, keys: readonly string[] | null): void
+  detach(client: TrackedClient): void
+}
+
 const CHANNEL = Buffer.from('__redis__:invalidate')
 
 export class TrackedClient {
@@ -57,6 +63,8 @@ export class TrackedClient {
   caching = false
   /** The client that was to get the messages has gone, or has another user now. */
   isRedirectBroken = false
+  /** Set if the client that gets the messages is at another member. */
+  link: ReceiverLink | null = null
   readonly #table: KeyTable
   readonly #reads = new Set<TrackedRead>()
   /** The present command. */
@@ -111,35 +119,56 @@ export class TrackedClient {
     return user !== null && (user.readsAllKeys || user.mayRead(Buffer.from(key, 'latin1')))
   }
 
+  /** The connection closes. Nobody will report changes of what it has read. */
+  close(): void {
+    if (this.options.redirect !== 0) this.#send(null)
+  }
+
+  /** The member of the receiver could not deliver a message, or is lost. */
+  loseReceiver(): void {
+    if (!this.isRedirectBroken) this.#reportBroken()
+  }
+
   #send(changed: readonly string[] | null): void {
+    const { session, link } = this
     const { redirect } = this.options
-    const { sessions } = this.session.server
     // The client must still drop its copy of a key that its user may no longer read.
     const keys = changed?.every((key) => this.mayKnow(key)) ? changed : null
-    const receiver = redirect === 0 ? this.session : sessions.get(redirect)
-    if (receiver === undefined || receiver.control.ended || !haveSameUser(receiver, this.session)) {
-      this.isRedirectBroken = true
-      if (this.session.protocol === 3) this.session.control.send((reply) => writeBroken(reply, redirect))
-    } else if (receiver.protocol === 3) {
-      receiver.control.send((reply) => {
-        reply.push(2)
-        reply.text('invalidate')
-        writeKeys(reply, keys)
-      })
-    } else if (redirect !== 0 && receiver.subscriptions > 0) {
-      receiver.control.send((reply) => {
-        reply.array(3)
-        reply.text('message')
-        reply.bulk(CHANNEL)
-        writeKeys(reply, keys)
-      })
-    }
+    if (link !== null) link.send(this, keys)
+    else if (redirect === 0) {
+      if (session.protocol === 3) deliver(session, userOf(session), keys)
+    } else if (!deliver(session.server.sessions.get(redirect), userOf(session), keys)) this.#reportBroken()
+  }
+
+  #reportBroken(): void {
+    this.isRedirectBroken = true
+    if (this.session.protocol === 3) this.session.control.send((reply) => writeBroken(reply, this.options.redirect))
   }
 }
 
-/** A client may send its invalidations only to such a connection. */
-export function haveSameUser(a: TrackedSession, b: TrackedSession): boolean {
-  return a.user?.name === b.user?.name
+/** A client may send its invalidations only to a connection with the same result. */
+export function userOf({ user }: TrackedSession): string {
+  return user?.name ?? ''
+}
+
+/** Sends an invalidation. Returns false if the receiver has gone, or has another user. */
+export function deliver(receiver: TrackedSession | undefined, user: string, keys: readonly string[] | null): boolean {
+  if (receiver === undefined || receiver.control.ended || userOf(receiver) !== user) return false
+  if (receiver.protocol === 3) {
+    receiver.control.send((reply) => {
+      reply.push(2)
+      reply.text('invalidate')
+      writeKeys(reply, keys)
+    })
+  } else if (receiver.subscriptions > 0) {
+    receiver.control.send((reply) => {
+      reply.array(3)
+      reply.text('message')
+      reply.bulk(CHANNEL)
+      writeKeys(reply, keys)
+    })
+  }
+  return true
 }
 
 function writeBroken(reply: ReplyWriter, redirect: number): void {

@@ -54,7 +54,7 @@ class Scene {
       protocol: 3,
       subscriptions: 0,
       cache: { topology: { self: 'a' } },
-      control: { ended: false, send: (write) => this.told.push(`${id}: ${messageOf(write)}`) },
+      control: { ended: false, end: () => {}, send: (write) => this.told.push(`${id}: ${messageOf(write)}`) },
       server: { sessions: this.#sessions },
       tracking: null,
     }

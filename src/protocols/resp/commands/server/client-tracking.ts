@@ -3,15 +3,20 @@
  * TRACKINGINFO. Errors are those of Redis 7.2.
  */
 
-import { haveSameUser, type TrackedClient, type TrackingOptions } from '../../session/tracked-client.ts'
+import { Op } from '../../../../cache/operation.ts'
+import { membersFor } from '../../execute/member-commands.ts'
+import { type TrackedClient, type TrackingOptions, userOf } from '../../session/tracked-client.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { directRows, replyOk, replyWhen } from '../builders.ts'
+import { directRows, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
+import { errorText } from '../outcome-reply.ts'
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
 /** Limit for the length of all prefixes of a client. */
 const MAX_PREFIX_BYTES = 64 * 1024
+
+const NO_RECEIVER = 'ERR The client ID you want redirect to does not exist'
 
 const row = directRows('connection', (name) => (name === 'TRACKING' ? 'O(N) with N prefixes.' : 'O(1)'))
 
@@ -67,10 +72,46 @@ function track(call: Call): void {
   }
   if (!args.is(2, 'ON')) throw new ReplyError(SYNTAX_ERROR)
   refuse(options, prefixes, session.tracking)
-  replyWhen(call, (ready) => session.server.tracking.turnOn(session, options, prefixes, ready), replyOk)
+  replyWhen<string | null>(
+    call,
+    (done) => turnOn(call, options, prefixes, done),
+    (reply, error) => (error === null ? reply.ok() : reply.error(error)),
+  )
 }
 
-function readOptions({ args, session }: Call): TrackingOptions & { readonly prefixes: readonly string[] } {
+/** Finds the receiver first, at any member. `done` gets the text of an error. */
+function turnOn(
+  call: Call,
+  options: TrackingOptions,
+  prefixes: readonly string[],
+  done: (error: string | null) => void,
+): void {
+  const { session } = call
+  const { sessions, tracking, remoteReceivers } = session.server
+  const found = (user: string, member: string | null): void => {
+    if (user !== userOf(session)) done('NOPERM the client to redirect to has another user')
+    else if (session.control.ended) done(null)
+    else {
+      let open = member === null ? 1 : 2
+      const ready = (): void => void (--open === 0 && done(null))
+      tracking.turnOn(session, options, prefixes, ready)
+      if (member !== null) remoteReceivers.attach(session.tracking as TrackedClient, member, ready)
+    }
+  }
+  const here = options.redirect === 0 ? session : sessions.get(options.redirect)
+  if (here !== undefined) found(userOf(here), null)
+  else
+    remoteReceivers.find(
+      membersFor(call),
+      options.redirect,
+      session.barrier.around((error, there) => {
+        if (there !== null) found(there.user, there.member)
+        else done(error === null ? NO_RECEIVER : errorText(error, Op.Get))
+      }),
+    )
+}
+
+function readOptions({ args }: Call): TrackingOptions & { readonly prefixes: readonly string[] } {
   const prefixes: string[] = []
   const words = new Set<string>()
   let redirect = 0
@@ -79,9 +120,7 @@ function readOptions({ args, session }: Call): TrackingOptions & { readonly pref
     if (args.is(i, 'REDIRECT') && hasNext) {
       if (redirect !== 0) throw new ReplyError('ERR A client can only redirect to a single other client')
       redirect = Number(integerArgument(args, ++i))
-      const receiver = session.server.sessions.get(redirect)
-      if (receiver === undefined) throw new ReplyError('ERR The client ID you want redirect to does not exist')
-      if (!haveSameUser(receiver, session)) throw new ReplyError('NOPERM the client to redirect to has another user')
+      if (redirect <= 0 || redirect >= 2 ** 48) throw new ReplyError(NO_RECEIVER)
     } else if (args.is(i, 'PREFIX') && hasNext) {
       prefixes.push(args.text(++i, 'latin1'))
     } else {
