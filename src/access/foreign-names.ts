@@ -41,7 +41,6 @@ const NAMES: ReadonlySet<string> = new Set([
     flushslot flushslots forget getslotmigrations links meet migrateslots migration myshardid replicas replicate reset
     saveconfig set-config-epoch setslot slaves slot-stats syncslots`,
   ),
-  ...subcommands('command', 'getkeysandflags'),
   ...subcommands('commandlog', 'get help len reset'),
   ...subcommands('hotkeys', 'get help reset start stop'),
   ...subcommands('latency', 'doctor graph'),

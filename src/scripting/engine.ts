@@ -32,7 +32,7 @@ export interface ScriptEngineOptions {
   readonly clock: Clock
   /** Seeds `math.random`. */
   readonly random: Random
-  /** `REDIS_VERSION` in scripts, such as `7.0.15`. */
+  /** `REDIS_VERSION` in scripts, such as `7.2.4`. */
   readonly redisVersion: string
   /** The memory limit of a script, within `MIN_MEMORY_BYTES` and `MAX_MEMORY_BYTES` (default). */
   readonly memoryBytes?: number
@@ -93,6 +93,11 @@ export class ScriptEngine {
   /** The longest reply of a command that a script can take and return. */
   get maxReplyBytes(): number {
     return Math.floor(this.#maxBytes / MEMORY_PER_REPLY_BYTE)
+  }
+
+  /** The memory of the instances that are kept, and the growth of those in progress. */
+  get memoryBytes(): number {
+    return this.#idleBytes + this.#sharedBytes
   }
 
   /** A value for `ScriptInput.seed`. */

@@ -19,6 +19,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
   const rss = process.memoryUsage.rss()
+  const diskStatus = disk?.hasFailed ? 'err' : 'ok'
   return [
     {
       name: 'Server',
@@ -28,6 +29,8 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['max_stale_ms', options.maxStaleMs],
         ['arch_bits', 64],
         ['process_id', process.pid],
+        ['executable', process.execPath],
+        ['config_file', ''],
         ['os', `${process.platform} ${process.arch}`],
       ],
     },
@@ -36,12 +39,16 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       fields: [
         ...memory('used_memory', store.bytes),
         ...memory('used_memory_rss', rss),
+        ...memory('used_memory_peak', store.peakBytes),
+        ['used_memory_peak_perc', `${((100 * store.bytes) / store.peakBytes).toFixed(2)}%`],
         ...memory('total_system_memory', totalmem()),
         ...memory('maxmemory', store.maxBytes),
         ['maxmemory_policy', node.evictionPolicy],
         ['stored_keys', store.databases.reduce((sum, { entries }) => sum + entries, 0)],
+        ['allocator_allocated', store.bytes],
         ['allocator_resident', store.allocatedBytes],
         ['mem_fragmentation_ratio', (rss / store.bytes).toFixed(2)],
+        ['mem_fragmentation_bytes', rss - store.bytes],
         ['mem_replication_backlog', replication.backlogBytes],
       ],
     },
@@ -49,11 +56,14 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       name: 'Persistence',
       fields: [
         ['loading', 0],
+        ['async_loading', 0],
         ['rdb_bgsave_in_progress', disk?.isWritingSnapshot ? 1 : 0],
         ['rdb_last_save_time', Math.floor((disk?.snapshotMs ?? 0) / 1000)],
+        ['rdb_last_bgsave_status', diskStatus],
         ['aof_enabled', disk === null ? 0 : 1],
         ['aof_rewrite_in_progress', disk?.isWritingSnapshot ? 1 : 0],
-        ['aof_last_write_status', disk?.hasFailed ? 'err' : 'ok'],
+        ['aof_last_bgrewrite_status', diskStatus],
+        ['aof_last_write_status', diskStatus],
         ['aof_current_size', disk?.logBytes ?? 0],
         ['aof_base_size', disk?.snapshotBytes ?? 0],
       ],
@@ -65,6 +75,9 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['keyspace_misses', cache.getsTotal - cache.hitsTotal],
         ['expired_keys', store.expiredTotal],
         ['evicted_keys', store.evictedTotal],
+        // A member starts no other process.
+        ['total_forks', 0],
+        ['latest_fork_usec', 0],
         ['forwarded_operations', cache.forwardedTotal],
       ],
     },
@@ -82,6 +95,8 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       fields: [
         ['used_cpu_sys', (system / MICROSECONDS).toFixed(6)],
         ['used_cpu_user', (user / MICROSECONDS).toFixed(6)],
+        ['used_cpu_sys_children', '0.000000'],
+        ['used_cpu_user_children', '0.000000'],
       ],
     },
     {

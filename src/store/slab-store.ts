@@ -135,6 +135,7 @@ export class SlabStore implements Store {
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
   #maxMemoryBytes: number
+  #peakBytes = 0
   #isOverdrawing = false
   /** Invalidates `EntryHandle`s. */
   #revision = 0
@@ -688,6 +689,8 @@ export class SlabStore implements Store {
   stats(): StoreStats {
     const { arena, live, expiring, tombstones } = this.#indexes
     const allocatedBytes = this.#indexes.bytes + this.#reservedBytes + (this.#eviction.hasGhosts ? this.#ghostBytes : 0)
+    const bytes = allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES
+    this.#peakBytes = Math.max(this.#peakBytes, bytes)
     return {
       entries: live.inDatabase.reduce((sum, count) => sum + count),
       tombstones: tombstones.size,
@@ -696,7 +699,8 @@ export class SlabStore implements Store {
         entries: live.inDatabase[database] as number,
         expiring: expiring.inDatabase[database] as number,
       })),
-      bytes: allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES,
+      bytes,
+      peakBytes: this.#peakBytes,
       allocatedBytes,
       maxBytes: this.#maxMemoryBytes,
       evictedTotal: this.#evictor.evictedTotal,

@@ -103,6 +103,8 @@ export interface StoreStats {
   readonly databases: readonly { readonly entries: number; readonly expiring: number }[]
   /** Memory of entries and indexes. It falls with each removal. */
   readonly bytes: number
+  /** The highest `bytes` of all calls of `stats`. Monitoring calls it at regular intervals. */
+  readonly peakBytes: number
   /** `bytes`, and the free blocks that the store keeps for new entries. At most `maxBytes`. */
   readonly allocatedBytes: number
   readonly maxBytes: number

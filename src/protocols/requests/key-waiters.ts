@@ -63,6 +63,16 @@ export class KeyWaiters implements ChangeListener {
     this.#mayHelp = mayHelp
   }
 
+  /** The number of keys that requests wait for. */
+  get keys(): number {
+    return this.#queues.size
+  }
+
+  /** Those of them for which a consumer has waited. O(keys). */
+  get keysWithGroups(): number {
+    return [...this.#queues.values()].filter(({ hasGroups }) => hasGroups).length
+  }
+
   /**
    * Tries the request until it is done. The returned function ends this. Its promise says whether
    * an attempt that was in progress has succeeded.

@@ -142,6 +142,7 @@ export class RespServer {
   readonly #keyspaceEvents: KeyspaceEvents
   readonly #trace: CommandTrace
   readonly #scripts: ScriptCache
+  readonly #engine: ScriptEngine
   readonly #scriptRunner: ScriptRunner
   readonly #atomic: AtomicCommands
   readonly #waiters: KeyWaiters
@@ -202,9 +203,10 @@ export class RespServer {
     this.#atomic = new AtomicCommands(table, options.logger)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, mayAddItems)
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
+    this.#engine = this.#buildEngine()
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
-      engine: this.#buildEngine(),
+      engine: this.#engine,
       scripts: this.#scripts,
       table,
       atomic: this.#atomic,
@@ -476,6 +478,7 @@ export class RespServer {
       runId: runId(cache.topology.member(cache.topology.self) as ClusterMember),
       port: portOf(cluster ? this.#clusterServer : this.#server),
       cluster,
+      nowMs: cache.nowMs,
       uptimeMs: clock.now() - this.#startedMs,
       maxClients: this.#limits.maxClients,
       channels: this.#pubsub.channelCount('channel'),
@@ -483,6 +486,11 @@ export class RespServer {
       patterns: this.#pubsub.patternCount,
       tracking: this.#tracking,
       blockedClients: sessions.filter(({ control }) => control.blocked).length,
+      waiters: this.#waiters,
+      maxInputBytes: sessions.reduce((most, { control }) => Math.max(most, control.inputBytes), 0),
+      maxOutputBytes: sessions.reduce((most, { control }) => Math.max(most, control.outputBytes), 0),
+      scriptBytes: this.#engine.memoryBytes,
+      failedLogins: this.#options.access.log.counters.resp.failed,
       watchingClients: watching.length,
       watchedKeys: watching.reduce((sum, { watches }) => sum + watches.length, 0),
       clientBytes: sessions.reduce((sum, { control }) => sum + control.inputBytes + control.outputBytes, 0),

@@ -2,9 +2,10 @@
  * Builds the sections of INFO: those of the RESP server, with the field names of Redis, and those
  * of the other parts of the member.
  */
+import type { KeyWaiters } from '../requests/key-waiters.ts'
 import { REDIS_VERSION } from './commands/server/connection.ts'
 import type { RespStats } from './resp-stats.ts'
-import type { ErrorStats } from './session/error-stats.ts'
+import type { CommandErrors, ErrorStats } from './session/error-stats.ts'
 import { mergeSections } from './session/info.ts'
 import type { KeyTracking } from './session/key-tracking.ts'
 import type { CommandTimes, InfoSection } from './session/session.ts'
@@ -15,6 +16,8 @@ export interface ServerFacts {
   readonly port: number
   /** For connections to the cluster port. */
   readonly cluster: boolean
+  /** The cluster time, in ms since 1970. */
+  readonly nowMs: number
   readonly uptimeMs: number
   readonly maxClients: number
   readonly channels: number
@@ -22,6 +25,12 @@ export interface ServerFacts {
   readonly patterns: number
   readonly tracking: KeyTracking
   readonly blockedClients: number
+  readonly waiters: KeyWaiters
+  /** The largest buffers that a client has now. */
+  readonly maxInputBytes: number
+  readonly maxOutputBytes: number
+  readonly scriptBytes: number
+  readonly failedLogins: number
   readonly watchingClients: number
   readonly watchedKeys: number
   /** Unread replies and unexecuted input of Redis clients. */
@@ -76,6 +85,7 @@ const ORDER = [
   'CPU',
   'Commandstats',
   'Errorstats',
+  'Latencystats',
   'Cluster',
 ]
 
@@ -101,9 +111,11 @@ function describe(facts: ServerFacts): readonly InfoSection[] {
       fields: [
         ['redis_version', REDIS_VERSION],
         ['redis_mode', cluster ? 'cluster' : 'standalone'],
+        ['server_mode', cluster ? 'cluster' : 'standalone'],
         ['jackdaw_version', version],
         ['run_id', runId],
         ['tcp_port', port],
+        ['server_time_usec', Math.floor(facts.nowMs * 1000)],
         ['uptime_in_seconds', uptimeSeconds],
         ['uptime_in_days', Math.floor(uptimeSeconds / 86_400)],
       ],
@@ -113,16 +125,21 @@ function describe(facts: ServerFacts): readonly InfoSection[] {
       fields: [
         ['connected_clients', stats.connections],
         ['maxclients', maxClients],
+        ['client_recent_max_input_buffer', facts.maxInputBytes],
+        ['client_recent_max_output_buffer', facts.maxOutputBytes],
         ['blocked_clients', facts.blockedClients],
         ['pubsub_clients', stats.subscribers],
         ['tracking_clients', facts.tracking.clients],
         ['watching_clients', facts.watchingClients],
         ['total_watched_keys', facts.watchedKeys],
+        ['total_blocking_keys', facts.waiters.keys],
+        ['total_blocking_keys_on_nokey', facts.waiters.keysWithGroups],
       ],
     },
     {
       name: 'Memory',
       fields: [
+        ['used_memory_lua', facts.scriptBytes],
         ['mem_clients_normal', facts.clientBytes],
         ['number_of_cached_scripts', facts.scripts],
       ],
@@ -141,6 +158,7 @@ function counted({
   rates,
   commands,
   errors,
+  failedLogins,
 }: ServerFacts): readonly InfoSection[] {
   const since = (name: Counter): number => stats[name] - (reset?.[name] ?? 0)
   return [
@@ -163,14 +181,39 @@ function counted({
         ['tracking_total_keys', tracking.keys],
         ['tracking_total_items', tracking.items],
         ['tracking_total_prefixes', tracking.prefixes],
+        ['acl_access_denied_auth', failedLogins],
       ],
     },
-    { name: 'Commandstats', fields: commands.map(statsLine) },
+    { name: 'Commandstats', fields: statsLines(commands, errors.byCommand) },
     { name: 'Errorstats', fields: [...errors.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`]) },
+    { name: 'Latencystats', fields: commands.filter(({ seconds }) => seconds > 0).map(latencyLine) },
   ]
 }
 
-function statsLine({ name, calls, seconds }: CommandTimes): readonly [string, string] {
-  const us = seconds * 1e6
-  return [`cmdstat_${name}`, `calls=${calls},usec=${Math.round(us)},usec_per_call=${(us / calls).toFixed(2)}`]
+function statsLines(
+  commands: readonly CommandTimes[],
+  errors: ReadonlyMap<string, CommandErrors>,
+): (readonly [string, string])[] {
+  const times = new Map(commands.map((one) => [one.name, one]))
+  return [...new Set([...times.keys(), ...errors.keys()])].map((name) => {
+    const { calls = 0, seconds = 0 } = times.get(name) ?? {}
+    const { rejected = 0, failed = 0 } = errors.get(name) ?? {}
+    const us = seconds * 1e6
+    const time = `usec=${Math.round(us)},usec_per_call=${(us / Math.max(1, calls)).toFixed(2)}`
+    return [`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`]
+  })
+}
+
+/** Each percentile is rounded up to a power of two. */
+function latencyLine({ name, buckets }: CommandTimes): readonly [string, string] {
+  const total = buckets.reduce((sum, calls) => sum + calls, 0)
+  const percentiles = [50, 99, 99.9].map((percent) => {
+    let left = (total * percent) / 100
+    const bucket = buckets.findIndex((calls) => {
+      left -= calls
+      return left <= 0
+    })
+    return `p${percent}=${(2 ** bucket).toFixed(3)}`
+  })
+  return [`latency_percentiles_usec_${name}`, percentiles.join(',')]
 }

@@ -19,7 +19,7 @@ test('INFO returns all sections in order, or the requested ones', async () => {
     [...text.matchAll(/# (\w+)/g)].map((match) => match[1]),
     ['Server', 'Clients', 'Memory', 'Stats', 'Errorstats', 'Cluster', 'Keyspace'],
   )
-  assert.match(text, /redis_version:7\.0\.15\r\n/)
+  assert.match(text, /redis_version:7\.2\.4\r\n/)
   assert.match(text, /jackdaw_version:1\.2\.3\r\n/)
   assert.match(text, new RegExp(`tcp_port:${server.port}\r\n`))
   assert.match(text, /used_memory:42\r\n/)
@@ -28,7 +28,7 @@ test('INFO returns all sections in order, or the requested ones', async () => {
   const part = await client.readTo('+PONG\r\n')
   assert.match(
     part,
-    /# Memory\r\nmem_clients_normal:\d+\r\nnumber_of_cached_scripts:0\r\nused_memory:42\r\n\r\n# Commandstats\r\n[^#]*cmdstat_set:calls=1,usec=\d+,usec_per_call=\d+\.\d\d\r\n/,
+    /# Memory\r\nused_memory_lua:0\r\nmem_clients_normal:\d+\r\nnumber_of_cached_scripts:0\r\nused_memory:42\r\n\r\n# Commandstats\r\n[^#]*cmdstat_set:calls=1,usec=\d+,usec_per_call=\d+\.\d\d,rejected_calls=0,failed_calls=0\r\n/,
   )
   assert.not.match(part, /# Server/)
   await client.ask('CONFIG RESETSTAT', '+OK\r\n')
@@ -43,9 +43,11 @@ test('INFO counts the errors that clients get, also late ones and those of scrip
   client.send(
     'GET\r\nDEBUG SLEEP\r\nMULTI\r\nSET a x\r\nINCR a\r\nEXEC\r\nEVAL "return redis.error_reply(\'MINE it is\')" 0\r\n',
   )
-  client.send("EVAL \"return redis.pcall('INCR', 'a').err\" 0\r\nINFO errorstats stats\r\nPING\r\n")
+  client.send("EVAL \"return redis.pcall('INCR', 'a').err\" 0\r\nINFO errorstats stats commandstats\r\nPING\r\n")
   const text = await client.readTo('+PONG\r\n')
   assert.match(text, /total_error_replies:4\r\n/)
+  assert.match(text, /cmdstat_get:calls=0,.*,rejected_calls=1,failed_calls=0\r\n/)
+  assert.match(text, /cmdstat_incr:.*,rejected_calls=0,failed_calls=1\r\n/)
   assert.match(text, /# Errorstats\r\nerrorstat_ERR:count=3\r\nerrorstat_MINE:count=1\r\n/)
   await client.ask('CONFIG RESETSTAT', '+OK\r\n')
   client.send('INFO errorstats\r\nPING\r\n')
@@ -259,6 +261,14 @@ test('RESP3 uses its own types where RESP2 has none', async () => {
     bignum: '(1234567999999999999999999999999999999\r\n',
   }
   for (const [type, reply] of Object.entries(samples)) await client.ask(`DEBUG PROTOCOL ${type}`, reply)
+})
+
+test('COMMAND GETKEYSANDFLAGS says what a command does with each key', async () => {
+  const client = await (await start()).client()
+  await client.ask(
+    'COMMAND GETKEYSANDFLAGS COPY a b',
+    '*2\r\n*2\r\n$1\r\na\r\n*2\r\n+RO\r\n+ACCESS\r\n*2\r\n$1\r\nb\r\n*2\r\n+RW\r\n+UPDATE\r\n',
+  )
 })
 
 test('commands that only Redis has get an error that says so', async () => {

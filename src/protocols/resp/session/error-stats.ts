@@ -1,13 +1,22 @@
 /**
- * ErrorStats: counts error replies by their first word, such as `ERR` or `OOM`, for INFO.
+ * ErrorStats: counts error replies by their first word, such as `ERR` or `OOM`, and by command, for INFO.
  */
 
 /** Scripts can reply with any word. Errors with further words count in the total only. */
 const MAX_CODES = 128
 const MAX_CODE_CHARS = 64
 
+/** Redis gives these errors before it executes a command. */
+const REJECTION = /^(ASK|CLUSTERDOWN|CROSSSLOT|MOVED|NOAUTH|NOPERM|OOM|ERR wrong number of arguments) /
+
+export interface CommandErrors {
+  rejected: number
+  failed: number
+}
+
 export class ErrorStats {
   readonly #byCode = new Map<string, number>()
+  readonly #byCommand = new Map<string, CommandErrors>()
   #total = 0
 
   get total(): number {
@@ -18,8 +27,17 @@ export class ErrorStats {
     return this.#byCode
   }
 
-  /** `text` is the error reply without its type byte. */
-  count(text: string): void {
+  get byCommand(): ReadonlyMap<string, Readonly<CommandErrors>> {
+    return this.#byCommand
+  }
+
+  /** `text` is the error reply without its type byte. `command` is missing if it is unknown. */
+  count(text: string, command?: string): void {
+    if (command !== undefined) {
+      const errors = this.#byCommand.get(command) ?? { rejected: 0, failed: 0 }
+      errors[REJECTION.test(text) ? 'rejected' : 'failed']++
+      this.#byCommand.set(command, errors)
+    }
     this.#total++
     const code = /^\S*/.exec(text)?.[0].slice(0, MAX_CODE_CHARS) ?? ''
     const known = this.#byCode.get(code)
@@ -28,6 +46,7 @@ export class ErrorStats {
 
   reset(): void {
     this.#byCode.clear()
+    this.#byCommand.clear()
     this.#total = 0
   }
 }

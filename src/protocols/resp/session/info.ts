@@ -5,7 +5,7 @@ import type { DatabaseSize } from '../../../cache/cache.ts'
 import type { InfoSection } from './session.ts'
 
 /** Included only if requested by name, or with `all` and `everything`. */
-const NOT_BY_DEFAULT: ReadonlySet<string> = new Set(['commandstats'])
+const NOT_BY_DEFAULT: ReadonlySet<string> = new Set(['commandstats', 'latencystats'])
 const EVERYTHING: ReadonlySet<string> = new Set(['all', 'everything'])
 
 /** `wanted` has names in lower case. If it is empty, the default sections are wanted. */
@@ -15,9 +15,10 @@ export function isWanted(section: string, wanted: readonly string[]): boolean {
   return wanted.some((one) => one === name || EVERYTHING.has(one)) || (byDefault && !NOT_BY_DEFAULT.has(name))
 }
 
+/** Parsers expect `avg_ttl`. In Redis too, 0 means that there is no estimate. */
 export function keyspaceSection(sizes: readonly DatabaseSize[]): InfoSection {
   const fields = sizes.flatMap(({ keys, expiring }, database): [string, string][] =>
-    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring}`]],
+    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring},avg_ttl=0`]],
   )
   return { name: 'Keyspace', fields }
 }

@@ -350,7 +350,7 @@ export class Session implements Requester, ErrorCounter {
   }
 
   countError(text: string, isOfScript: boolean): void {
-    this.server.errorStats.count(text)
+    this.server.errorStats.count(text, this.answering?.name)
     this.reportRefusal(this.answering, text, isOfScript ? 'script' : 'command')
   }
 

@@ -10,7 +10,7 @@ import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
 import { helpRow, NO_KEY } from '../builders.ts'
 import { type Call, type CommandRow, READS_BY_OPTION, type SessionCommand } from '../command.ts'
-import { keyAfter } from '../key-positions.ts'
+import { accessTo, keyAfter } from '../key-positions.ts'
 import { categoriesOf } from '../permissions.ts'
 
 const HELP = [
@@ -22,6 +22,8 @@ const HELP = [
   '    Return the documentation of commands.',
   'GETKEYS <full-command>',
   '    Return the keys in a full command.',
+  'GETKEYSANDFLAGS <full-command>',
+  '    Return the keys in a full command, and what it does with them.',
   'INFO [<command-name> ...]',
   '    Return details about commands.',
   'LIST [FILTERBY (PATTERN <pattern> | ACLCAT <category> | MODULE <name>)]',
@@ -67,6 +69,14 @@ export function commandCommand(rows: () => readonly CommandRow[]): CommandRow {
         ),
         row('GETKEYS', -3, 'Returns the keys in a full command.', 'command [arg [arg ...]]', '2.8.13', (call) =>
           getKeys(call, rows()),
+        ),
+        row(
+          'GETKEYSANDFLAGS',
+          -3,
+          'Returns the keys in a full command, and what it does with them.',
+          'command [arg [arg ...]]',
+          '7.0.0',
+          (call) => getKeys(call, rows()),
         ),
         { ...helpRow('COMMAND', 'server', '5.0.0', HELP), categories: ['connection'] },
       ],
@@ -160,11 +170,7 @@ function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
   reply.array(1)
   reply.map(3)
   reply.text('flags')
-  const access = [each.flags.includes('write') ? 'RW' : 'RO']
-  if ((use & (READS | READS_BY_OPTION)) !== 0) access.push('ACCESS')
-  if ((use & WRITES) !== 0) access.push('UPDATE')
-  reply.set(access.length)
-  for (const flag of access) reply.simple(flag)
+  writeKeyFlags(reply, each.flags.includes('write'), use)
   reply.text('begin_search')
   reply.map(2)
   reply.text('type')
@@ -185,6 +191,14 @@ function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
   reply.integer(step)
   reply.text('limit')
   reply.integer(0)
+}
+
+function writeKeyFlags(reply: ReplyWriter, writes: boolean, use: number): void {
+  const access = [writes ? 'RW' : 'RO']
+  if ((use & (READS | READS_BY_OPTION)) !== 0) access.push('ACCESS')
+  if ((use & WRITES) !== 0) access.push('UPDATE')
+  reply.set(access.length)
+  for (const flag of access) reply.simple(flag)
 }
 
 function docs({ args, reply }: Call, rows: readonly CommandRow[]): void {
@@ -256,7 +270,13 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
   const positions: number[] = []
   for (let i = keyAfter(each, inner, 0); i > 0; i = keyAfter(each, inner, i)) positions.push(i)
   reply.array(positions.length)
-  for (const position of positions) writeArgument(reply, inner, position)
+  const hasFlags = args.is(1, 'GETKEYSANDFLAGS')
+  for (const position of positions) {
+    const use = accessTo(each, inner, position)
+    if (hasFlags) reply.array(2)
+    writeArgument(reply, inner, position)
+    if (hasFlags) writeKeyFlags(reply, (use & WRITES) !== 0, use)
+  }
 }
 
 function writeArgument(reply: ReplyWriter, args: Arguments, i: number): void {

@@ -12,7 +12,7 @@ import { CLIENT_COMMAND, nameOf } from './client.ts'
 import { unsubscribeAll } from './pubsub.ts'
 
 /** The Redis version that these commands follow. Clients use it to detect features. */
-export const REDIS_VERSION = '7.0.15'
+export const REDIS_VERSION = '7.2.4'
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 const HELLO_WITHOUT_LOGIN =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to ' +
