@@ -193,12 +193,14 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
   for (const group of end.groups) yield* groupCommands(key, group)
   for (const id of placeholders) yield ['XDEL', key, id]
   // Servers before Redis 7.0 have no counters, and only groups need them.
+  const hasCounters = end.groups.some(({ entriesRead }) => entriesRead !== null)
   const counters = ['ENTRIESADDED', String(end.entriesAdded), 'MAXDELETEDID', formatStreamId(end.maxDeletedId)]
-  yield ['XSETID', key, formatStreamId(end.lastId), ...(end.groups.length > 0 ? counters : [])]
+  yield ['XSETID', key, formatStreamId(end.lastId), ...(hasCounters ? counters : [])]
 }
 
 function* groupCommands(key: Buffer, { name, lastId, entriesRead, consumers }: StreamGroup): Generator<Words> {
-  yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), 'ENTRIESREAD', String(entriesRead ?? -1)]
+  const counter = entriesRead === null ? [] : ['ENTRIESREAD', String(entriesRead)]
+  yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), ...counter]
   for (const consumer of consumers) {
     yield ['XGROUP', 'CREATECONSUMER', key, name, consumer.name]
     for (const { id, deliveredMs, deliveries } of consumer.pending) {

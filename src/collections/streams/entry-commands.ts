@@ -49,7 +49,7 @@ export type StreamCommand = CodeOf<typeof StreamCommand>
 /** A trim keeps a number of entries, or those from an ID on. */
 export const TrimBy = codes('TrimBy', { Length: 0, Id: 1 })
 
-/** Why a command has done nothing. Redis has other texts for each command, so these are no errors. */
+/** Why a command has done nothing. These are no error codes, because their texts vary. */
 export const StreamRefusal = codes('StreamRefusal', {
   NoStream: 1,
   NoGroup: 2,

@@ -29,7 +29,7 @@ export interface Group {
 export interface Consumer {
   readonly name: Buffer
   readonly number: number
-  /** The times of its last attempt, and of the last one that got an entry, which can be `UNKNOWN`. */
+  /** The times of its last attempt, and of the last one that got an entry (or `UNKNOWN`). */
   seenMs: number
   activeMs: number
   pending: number

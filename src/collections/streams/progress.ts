@@ -1,6 +1,6 @@
 /**
  * Progress: how far a group has read, in numbers of entries. The rules are those of Redis
- * (`t_stream.c`). They count nothing, so a number is `UNKNOWN` if deleted entries may be in the way.
+ * (`t_stream.c`). They count nothing, so a number is `UNKNOWN` if deleted entries may affect it.
  */
 import { type Group, UNKNOWN } from './groups.ts'
 import { compareIds, LOWEST_ID, type Stream } from './stream.ts'

@@ -16,14 +16,14 @@ import type { Arguments } from '../wire/arguments.ts'
 const POLL_MS = 250
 /** Without a question for this long, the client counts as gone, and its reply is dropped. */
 const ABANDONED_MS = 3000
-/** An ended run is remembered for this long, so that a repeated question does not start it again. */
+/** An ended run is remembered for this long, so that a repeated question does not restart it. */
 const REMEMBERED_MS = 60_000
 /** A script is stopped if it neither scans further nor makes the database smaller for this long. */
 const STUCK_MS = 2000
 
 const LOST = Buffer.from(`-${ERRORS.OUTCOME_UNKNOWN.resp} the member that ran the script did not return its reply\r\n`)
 
-/** Only the first question of a run has the request. The response is `null` while the script runs. */
+/** Only the first question of a run has the request. The response is `null` until it has ended. */
 const REPLY: MemberCall<{ readonly id: string; readonly request: Buffer }, Buffer | null> = {
   kind: CallKind.LongScan,
   request: struct({ id: text, request: block }),

@@ -1,5 +1,5 @@
 /**
- * ErrorStats: counts error replies by their first word, such as `ERR` or `OOM`, and by command, for INFO.
+ * ErrorStats: counts error replies for INFO: by command, and by their first word, such as `OOM`.
  */
 
 /** Scripts can reply with any word. Errors with further words count in the total only. */
