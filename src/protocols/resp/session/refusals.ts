@@ -14,10 +14,11 @@ export type ErrorSource = 'command' | 'script' | 'call'
 /** Scripts can invent further codes, which count as `ERR`. */
 const CODES: ReadonlySet<string> = new Set([
   ...Object.values(ERRORS).map(({ resp }) => resp),
-  ...'ASK BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOPROTO NOSCRIPT NOTBUSY UNBLOCKED WRONGPASS'.split(' '),
+  ...'ASK BUSYGROUP BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOGROUP NOPROTO NOSCRIPT NOTBUSY'.split(' '),
+  ...'UNBLOCKED WRONGPASS'.split(' '),
 ])
 /** Clients react to these codes by themselves. */
-const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'MOVED', 'NOSCRIPT'])
+const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED', 'NOSCRIPT'])
 /** Libraries and exporters try these commands to learn what the server supports. */
 const PROBES =
   /^(hello|client\|(setinfo|maint_notifications|capa)|readonly|(cluster|command|commandlog|module|sentinel)(\|.*)?)$/
