@@ -212,7 +212,8 @@ export class Groups {
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
       yield
-      if (items.at !== at) this.#seek(buffer.subarray(keyStart, keyEnd))
+      // `at` alone could also be the end of the leaf that lies before this one in memory.
+      if (items.at !== at || items.keyStart !== keyStart) this.#seek(buffer.subarray(keyStart, keyEnd))
     }
   }
 
