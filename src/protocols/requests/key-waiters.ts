@@ -45,8 +45,8 @@ interface Queue {
   isServing: boolean
   /** The last attempt found nothing, and the key has not changed since. */
   isEmpty: boolean
-  /** A request has had a group. */
-  hasGroups: boolean
+  /** The number of waiters with a group. */
+  consumers: number
 }
 
 export class KeyWaiters implements ChangeListener {
@@ -68,9 +68,9 @@ export class KeyWaiters implements ChangeListener {
     return this.#queues.size
   }
 
-  /** Those of them for which a consumer has waited. O(keys). */
+  /** Those of them that a consumer waits for. O(keys). */
   get keysWithGroups(): number {
-    return [...this.#queues.values()].filter(({ hasGroups }) => hasGroups).length
+    return [...this.#queues.values()].filter(({ consumers }) => consumers > 0).length
   }
 
   /**
@@ -86,12 +86,12 @@ export class KeyWaiters implements ChangeListener {
         isDue: false,
         isServing: false,
         isEmpty: false,
-        hasGroups: false,
+        consumers: 0,
       }
       this.#queues.set(name, queue)
       queue.waiters.add(waiter)
-      queue.hasGroups ||= request.group !== undefined
-      if (!queue.isEmpty || queue.hasGroups) this.#notify(queue)
+      if (request.group !== undefined) queue.consumers++
+      if (!queue.isEmpty || queue.consumers > 0) this.#notify(queue)
     }
     // The request of a client that names no keys fails.
     if (names.length === 0) void this.#attempt(waiter)
@@ -105,7 +105,7 @@ export class KeyWaiters implements ChangeListener {
   changed(key: string, database: number, event: KeyEvent): void {
     const mayHelp = this.#mayHelp(event)
     const queue = mayHelp || event.cause !== 'set' ? this.#queues.get(nameOf(key, database)) : undefined
-    if (queue !== undefined && (mayHelp || queue.hasGroups)) this.#notify(queue)
+    if (queue !== undefined && (mayHelp || queue.consumers > 0)) this.#notify(queue)
   }
 
   /** Removed entries help no request. */
@@ -133,7 +133,7 @@ export class KeyWaiters implements ChangeListener {
         if (emptyGroups.has(group) && (waiter.isTried || group === undefined)) continue
         if ((await this.#attempt(waiter)) !== 'nothing') continue
         emptyGroups.add(group)
-        if (queue.hasGroups) continue
+        if (group !== undefined || queue.consumers > 0) continue
         queue.isEmpty = !queue.isDue
         break
       }
@@ -156,7 +156,7 @@ export class KeyWaiters implements ChangeListener {
     waiter.ended = true
     for (const name of waiter.names) {
       const queue = this.#queues.get(name)
-      queue?.waiters.delete(waiter)
+      if (queue?.waiters.delete(waiter) && waiter.request.group !== undefined) queue.consumers--
       if (queue?.waiters.size === 0) this.#queues.delete(name)
     }
     if (this.#queues.size > 0) return
