@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Speaker } from '../speaker.ts'
 
-const test = suite('protocols/resp/commands/collections/stream')
+const test = suite('protocols/resp/commands/streams/entries')
 
 test('an approximate trim is exact, up to its limit', () => {
   const speaker = new Speaker()
