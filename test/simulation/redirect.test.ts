@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CacheError } from '../../src/model/errors.ts'
 import { accessWith } from '../support/access.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
@@ -76,6 +77,20 @@ test('the receiver drops all values when the tracked connection closes', async (
 
 test('the receiver drops all values when the member of the tracked connection is lost', async () => {
   scene.run.kill(HERE, true)
+  await scene.advance(2000)
+  assert.match(heard, ALL)
+})
+
+test('the receiver drops all values after a lost report, also if its member gets a new tracked client', async () => {
+  const { cluster } = scene.run.instance(HERE).node.cache
+  const { ask } = cluster
+  cluster.ask = (_members, _call, _request, done) => {
+    cluster.ask = ask
+    done(new CacheError('TRY_AGAIN', 'lost'), null)
+  }
+  await (await scene.connect('jackdaw-2'))('SET a 1')
+  await scene.advance(300)
+  assert.is(await (await scene.connect(HERE))(`CLIENT TRACKING ON REDIRECT ${id}`), '+OK')
   await scene.advance(2000)
   assert.match(heard, ALL)
 })

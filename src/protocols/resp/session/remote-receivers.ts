@@ -35,7 +35,11 @@ interface Invalidation {
 }
 
 interface Report {
-  readonly from: string
+  /**
+   * Names the link by its first client. A later link from the same member must not end the silence
+   * of an earlier one, whose last invalidations may be lost.
+   */
+  readonly from: number
   /** All receivers that the sender has tracked clients for. */
   readonly receivers: readonly number[]
   readonly invalidations: readonly Invalidation[]
@@ -57,7 +61,7 @@ const FIND: MemberCall<number, Whereabouts | null> = {
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.Invalidations,
   request: struct({
-    from: text,
+    from: u48,
     receivers: list(u32, u48),
     invalidations: list(u32, struct({ id: u48, user: text, keys: nullable(list(u32, block)) })),
   }),
@@ -72,8 +76,8 @@ export class RemoteReceivers {
   readonly #sessions: ReadonlyMap<number, TrackedSession>
   /** By the member of the receivers. */
   readonly #links = new Map<string, Link>()
-  /** By the member of the tracked clients: runs until its next report. */
-  readonly #silences = new Map<string, Timer>()
+  /** By `Report.from`: runs until its next report. */
+  readonly #silences = new Map<number, Timer>()
 
   constructor(cache: Members, clock: Clock, sessions: ReadonlyMap<number, TrackedSession>) {
     this.#cache = cache
@@ -94,7 +98,9 @@ export class RemoteReceivers {
 
   /** `ready` is called when that member knows of the client, or the client was closed. */
   attach(client: TrackedClient, member: string, ready: () => void): void {
-    const link = this.#links.get(member) ?? new Link(this.#cache, this.#clock, member, () => this.#links.delete(member))
+    const link =
+      this.#links.get(member) ??
+      new Link(this.#cache, this.#clock, client.session.id, member, () => this.#links.delete(member))
     this.#links.set(member, link)
     link.attach(client, ready)
   }
@@ -110,7 +116,7 @@ export class RemoteReceivers {
     return [...refused.map(({ id }) => id), ...receivers.filter((id) => !this.#sessions.has(id))]
   }
 
-  #expect(from: string, receivers: readonly number[], silentMs: number, waitMs: number): void {
+  #expect(from: number, receivers: readonly number[], silentMs: number, waitMs: number): void {
     const timer = this.#clock.after(waitMs, () => {
       for (const session of receivers.map((id) => this.#sessions.get(id)))
         if (session !== undefined) deliver(session, userOf(session), null)
@@ -125,6 +131,7 @@ export class RemoteReceivers {
 class Link implements ReceiverLink {
   readonly #cache: Members
   readonly #clock: Clock
+  readonly #id: number
   readonly #member: string
   readonly #onEnd: () => void
   readonly #clients = new Set<TrackedClient>()
@@ -137,9 +144,10 @@ class Link implements ReceiverLink {
   #timer: Timer | null = null
   #state: 'idle' | 'reporting' | 'ended' = 'idle'
 
-  constructor(cache: Members, clock: Clock, member: string, onEnd: () => void) {
+  constructor(cache: Members, clock: Clock, id: number, member: string, onEnd: () => void) {
     this.#cache = cache
     this.#clock = clock
+    this.#id = id
     this.#member = member
     this.#onEnd = onEnd
     this.#reportSoon = coalesced(clock, 'soon', () => this.#report())
@@ -172,7 +180,7 @@ class Link implements ReceiverLink {
   #report(): void {
     if (this.#state !== 'idle') return
     const receivers = [...new Set([...this.#clients].map(({ options }) => options.redirect))]
-    const report = { from: this.#cache.topology.self, receivers, invalidations: this.#waiting }
+    const report = { from: this.#id, receivers, invalidations: this.#waiting }
     const readyAfter = this.#ready.length
     this.#state = 'reporting'
     this.#waiting = []
