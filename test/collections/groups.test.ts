@@ -50,6 +50,17 @@ test('an entry takes at most twice as many steps with 50,000 others pending as w
   assert.ok(many <= 2 * few, `${many} and ${few} steps`)
 })
 
+test('a consumer that polls an empty stream changes it every 50 ms', () => {
+  const stored = streamOf(0)
+  let changes = 0
+  for (let ms = 1000; ms < 1200; ms++) {
+    stored.runner.nowMs = ms
+    read(stored, 1)
+    if (stored.runner.changed) changes++
+  }
+  assert.equal(changes, 4)
+})
+
 test('a stream that may not grow for new entries can still be read', () => {
   const stored = streamOf(2000)
   stored.runner.collection.mayGrow = () => false

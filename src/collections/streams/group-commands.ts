@@ -71,6 +71,11 @@ export const ClaimOption = flags('ClaimOption', {
 
 /** `ClaimIdle` looks at this many pending entries for each one of its limit, as in Redis. */
 const ATTEMPTS_PER_CLAIM = 10
+/**
+ * A read that finds nothing records its attempt only if the last one is at least this old. Higher:
+ * fewer writes by consumers that poll, and their idle times are too long by up to this much.
+ */
+const SEEN_PRECISION_MS = 50
 
 const stream = new Stream()
 const groups = new Groups(stream)
@@ -161,7 +166,7 @@ function saved(call: Call): null {
 function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args } = call
   const deliveries = new Deliveries(call, stream, group)
-  deliveries.by(args.bytes(), nowMs)
+  const consumer = deliveries.by(args.bytes(), nowMs)
   const limit = args.integer()
   const isAcknowledged = args.integer() === 1
   const ids: Buffer[] = []
@@ -170,6 +175,7 @@ function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
     // The remaining entries are left for the next command.
     if (!deliveries.returnEntry(stream.entry.id, stream.entry.fields())) break
   }
+  if (ids.length === 0 && consumer !== null && nowMs - consumer.seenMs < SEEN_PRECISION_MS) return null
   const progress = new Progress(stream)
   for (const id of ids) {
     progress.advance(group, id)
