@@ -20,7 +20,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { NO_BYTES } from '../lib/bytes.ts'
+import { NO_BYTES, startsWith } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
 import { AtomicUnit, MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
 import type { Delta } from '../model/delta.ts'
@@ -34,7 +34,7 @@ import type { RequestBatch } from '../model/request-batch.ts'
 import { LARGE_SLOT_ENTRIES, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
-import { DATABASES, LEASES } from '../model/stored-key.ts'
+import { DATABASES, databaseOf, LEASES, storedKey } from '../model/stored-key.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
 import { AccessEpochs } from './eviction/access-epochs.ts'
@@ -511,6 +511,23 @@ export class SlabStore implements Store {
   ): Buffer | null {
     while (!this.prepareSearch(query, nowMs, BUILD_STEPS));
     return this.#search.search(query, nowMs, maxSteps, visit)
+  }
+
+  visitPrefix(slot: number, database: number, prefix: Buffer, nowMs: number, visit: (entry: Entry) => boolean): void {
+    const stored = prefix.length === 0 ? prefix : storedKey(database, prefix)
+    const query = { prefix: stored, suffix: NO_BYTES, after: null }
+    if (prefix.length > 0 && this.prepareSearch(query, nowMs, 1)) {
+      this.#search.search(query, nowMs, Number.POSITIVE_INFINITY, visit)
+      return
+    }
+    const { records, tables } = this.#indexes
+    const entry = this.#scanned
+    tables.visit(slot, 0, (_hash, address) => {
+      if (!this.#indexes.isVisible(address, nowMs)) return true
+      records.readInto(address, entry)
+      const { key, keyStart, keyEnd } = entry
+      return databaseOf(key, keyStart) !== database || !startsWith(key, keyStart, keyEnd, stored) || visit(entry)
+    })
   }
 
   /** In ascending order of hashes. `visit` must not change the store. O(1) per entry. */

@@ -305,6 +305,14 @@ export interface Store {
   ): Buffer | null
 
   /**
+   * Visits the live keys of a database that has all its keys in `slot`, in any order and without a
+   * pause, until `visit` returns false. `prefix` is a prefix of the client's keys. O(keys with the
+   * prefix) with the search index, which `sweep` builds after the first call. Until then, and for
+   * an empty prefix, O(entries of the slot).
+   */
+  visitPrefix(slot: number, database: number, prefix: Buffer, nowMs: number, visit: (entry: Entry) => boolean): void
+
+  /**
    * Visits all entries of a slot, including tombstones and expired ones, until `visit` returns
    * false. Entries with the same hash as the last one may follow. Returns the position to continue
    * from, or `null` at the end. Entries that exist during the whole scan are visited once. The

@@ -3,6 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
+import { slotOf } from '../../../src/model/slot.ts'
+import { databaseOf, storedKey } from '../../../src/model/stored-key.ts'
 import { UNUSED_INDEX_MS } from '../../../src/store/options.ts'
 import { SlabStore } from '../../../src/store/slab-store.ts'
 import type { ApplyOutcome, EvictionPolicy, SearchQuery } from '../../../src/store/store.ts'
@@ -112,6 +114,40 @@ test('the entries of an invalidated prefix are removed before the index is compl
   while (scene.store.hasHiddenEntries) scene.sweep(1)
   assert.is(scene.store.stats().entries, 10_000 - 1111)
   assert.not.ok(scene.isIndexed())
+})
+
+test('the keys with a prefix are the same without an index, with a part of it, and with all of it', () => {
+  const scene = new Scene('noeviction')
+  const { store, nowMs } = scene
+  const slot = slotOf(latin1('{t}'))
+  const put = (database: number, key: string, change: (entry: Entry) => void = () => {}): void => {
+    const entry = new Entry().setKey(storedKey(database, latin1(key))).setValue(latin1('v'))
+    change(entry.setVersion(START_MS, 0, 'w'))
+    assert.is(store.apply(entry, nowMs), 'applied')
+  }
+  for (const database of [0, 1]) {
+    for (let i = 0; i < 300; i++) put(database, `{t}${i}`)
+    put(database, '\0{t}1')
+    put(database, '{t}1-expired', (entry) => (entry.expiresAtMs = nowMs + 1))
+    put(database, '{t}1-deleted', (entry) => (entry.tombstone = true))
+  }
+  const assertVisits = (): void => {
+    for (const database of [0, 1]) {
+      for (const [prefix, count] of Object.entries({ '': 301, '{t}1': 111, '\0': 1, x: 0 })) {
+        const found: number[] = []
+        const visit = ({ key, keyStart }: Entry): boolean => found.push(databaseOf(key, keyStart)) > 0
+        store.visitPrefix(slot, database, latin1(prefix), nowMs + 5, visit)
+        assert.equal(found, new Array(count).fill(database))
+      }
+    }
+  }
+  assertVisits()
+  scene.sweep(100)
+  assertVisits()
+  assert.not.ok(scene.isIndexed())
+  while (scene.sweep(1000));
+  assert.ok(scene.isIndexed())
+  assertVisits()
 })
 
 test.run()
