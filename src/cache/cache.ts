@@ -56,8 +56,13 @@ export interface SetRequest {
 /** Executes an operation of an atomic request. */
 export type Execute = (operation: Operation) => Outcome
 
-/** Executes an encoded atomic request in a database. Must not throw. */
-export type AtomicHandler = (request: Buffer, keys: readonly Buffer[], execute: Execute, database: number) => Buffer
+/** Executes an encoded atomic request in a database, like `AtomicRequest.run`. Must not throw. */
+export type AtomicHandler = (
+  request: Buffer,
+  keys: readonly Buffer[],
+  execute: Execute,
+  database: number,
+) => Buffer | Promise<Buffer>
 
 export interface AtomicRequest {
   /** The keys that `run` may use. At most 10,000. */
@@ -79,8 +84,11 @@ export interface AtomicRequest {
    * over a limit. What was written before an exception stays. With keys of several slots, `run` may
    * be called several times, also with guessed outcomes. Only the last call counts, so `run` must
    * have no other effects.
+   *
+   * With keys of one slot, `run` may return a promise, which must not reject. The slot is then
+   * locked and `execute` stays valid until it resolves. Replicas get the later writes one by one.
    */
-  readonly run: (execute: Execute) => void
+  readonly run: (execute: Execute) => Promise<void> | void
   /**
    * If all keys are in one slot of another member, its `AtomicHandler` gets the encoded request
    * instead of a call of `run`, and `onResult` gets what the handler returns.
@@ -228,6 +236,9 @@ export interface Cluster {
 export interface LocalKeys {
   /** Including expired keys that were not removed yet. O(1). */
   readonly size: number
+
+  /** Whether this member may still execute operations. An atomic request asks after each pause. */
+  readonly isOwned: boolean
 
   /** `null` without keys, and perhaps if nearly all have expired. */
   randomKey(): Buffer | null

@@ -1,4 +1,5 @@
 import { buffers } from '../lib/buffer-pool.ts'
+import type { UnitAdmission } from '../model/atomic-unit.ts'
 import type { Done } from '../model/errors.ts'
 import { slotOf } from '../model/slot.ts'
 import type { AtomicHandler, AtomicRequest } from './cache.ts'
@@ -268,7 +269,11 @@ export class ClusterCache {
     if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
       const { changes } = this.#disk
       this.#counters.localTotal++
-      this.#runUnit(this.#operations, request)
+      const rest = this.#runUnit(this.#operations, request)
+      if (rest instanceof Promise) {
+        this.#functions.finishLater(rest, slotOf(keys[0] as Buffer), ack, this.#confirmMs, done)
+        return
+      }
       const finished = this.#disk.changes > changes ? this.#disk.join(this.#confirmMs, done) : done
       finished(null)
       return
@@ -283,7 +288,7 @@ export class ClusterCache {
         requester,
         room,
         timing,
-        run: (entries) => this.#runUnit(entries, request),
+        run: (entries) => void this.#runUnit(entries, request),
         done,
       })
   }
@@ -293,14 +298,26 @@ export class ClusterCache {
   }
 
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
+    const { unit } = this.context.store
+    /** Set if the request continues after its unit. Its first write still decides for all. */
+    let admission: UnitAdmission | null = null
     const execute = (operation: Operation): Outcome => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
       this.#counters.count(operation.code)
-      return entries.runInUnit(operation)
+      if (admission === null) return entries.runInUnit(operation)
+      return unit.run(admission, () => {
+        const outcome = entries.runInUnit(operation)
+        admission = unit.admission
+        return outcome
+      })
     }
-    entries.asUnit(stores, () => run(execute))
+    return entries.asUnit(stores, () => {
+      const rest = run(execute)
+      if (rest instanceof Promise) admission = unit.admission
+      return rest
+    })
   }
 
   /** Routes may have changed, so waiting requests are tried again. */

@@ -85,8 +85,6 @@ export const CallKind = {
   HoldMessages: 55,
   /** Returns the number of all subscriptions. */
   Subscriptions: 56,
-  /** Starts a script that scans many keys, or returns its reply. */
-  LongScan: 57,
   /** Returns the member and the user of a connection. */
   FindClient: 61,
   /** Invalidations of CLIENT TRACKING for connections of the receiver. */

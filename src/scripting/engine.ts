@@ -11,6 +11,7 @@ import { NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
+import { type ExclusiveDatabase, ExclusiveRun } from './exclusive-run.ts'
 import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput, ScriptStopped, TOO_LONG } from './instance.ts'
 import {
   COLLECTED_BYTES,
@@ -147,6 +148,18 @@ export class ScriptEngine {
     }
   }
 
+  /** Like `run`, for a script that may pause. Its first slice runs during this call. */
+  runExclusively(input: ScriptInput, database: ExclusiveDatabase): Promise<Buffer> {
+    const run = new ExclusiveRun(this.#options.clock, database)
+    return this.#runWithPauses(input, {
+      call: (memory, start, end, protocol) => run.call(memory, start, end, protocol),
+      isDue: () => run.isDue(),
+      pause: () => run.pause(),
+      grown: this.#host.grown,
+      log: (level, message) => this.#options.log(level, message, input.user),
+    })
+  }
+
   /**
    * Runs a script in time slices. Its commands may reply later. If too many such scripts are in
    * progress, it begins later.
@@ -195,9 +208,20 @@ export class ScriptEngine {
       },
       log: (level, message) => this.#options.log(level, message, input.user),
     }
-    let instance: LuaInstance | undefined
     try {
       run.resume()
+      return await this.#runWithPauses(input, host)
+    } catch (error) {
+      return errorReply(whyEnded(error, input.script))
+    } finally {
+      run.end()
+      this.#sharedBytes -= sharedBytes
+    }
+  }
+
+  async #runWithPauses(input: ScriptInput, host: ScriptHost): Promise<Buffer> {
+    let instance: LuaInstance | undefined
+    try {
       instance = this.#take(input.user)
       const reply = refusal(instance.compile(input.script, host)) ?? (await instance.start(input, host))
       this.#keep(instance)
@@ -205,9 +229,6 @@ export class ScriptEngine {
     } catch (error) {
       this.#drop(instance)
       return errorReply(whyEnded(error, input.script))
-    } finally {
-      run.end()
-      this.#sharedBytes -= sharedBytes
     }
   }
 

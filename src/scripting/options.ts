@@ -13,6 +13,16 @@ export const MAX_SLICED_MS = 1500
 export const MS_PER_KEY = 0.25
 /** Limit for a script without keys, including all waits. */
 export const MAX_TOTAL_MS = 600_000
+/**
+ * Limit for a script that lists the keys of a database that is not sharded. Higher: an endless
+ * script keeps the other requests of these databases waiting for longer.
+ */
+export const MAX_EXCLUSIVE_MS = 2000
+/** Whenever such a script has removed `PROGRESS_KEYS` more keys, it has `PROGRESS_MS` left. */
+export const PROGRESS_KEYS = 1000
+export const PROGRESS_MS = 1000
+/** Its time between two pauses. Higher: the requests of sharded databases wait for longer. */
+export const EXCLUSIVE_SLICE_MS = 10
 
 /**
  * The range of the memory limit of one script: its values, arguments and reply. The scripts without

@@ -14,6 +14,8 @@ export interface Script {
   readonly source: Buffer
   /** `null` for a script without such a line, which may do everything. */
   readonly flags: ReadonlySet<ScriptFlag> | null
+  /** The source has the name of SCAN or KEYS as a string, so it may visit all keys. */
+  readonly listsKeys: boolean
 }
 
 const NEWLINE = 0x0a
@@ -21,7 +23,8 @@ const NEWLINE = 0x0a
 /** Reads the first line. Throws an error with the text of Redis if it is malformed. */
 export function parseScript(body: Buffer): Script {
   const sha = hash('sha1', body, 'hex')
-  if (body.toString('latin1', 0, 2) !== '#!') return { sha, body, source: body, flags: null }
+  const listsKeys = /(['"])(scan|keys)\1/i.test(body.toString('latin1'))
+  if (body.toString('latin1', 0, 2) !== '#!') return { sha, body, source: body, flags: null, listsKeys }
   const end = body.indexOf(NEWLINE)
   if (end < 0) throw new Error('Invalid script shebang')
   const [engine, ...options] = body.toString('latin1', 0, end).trim().split(/\s+/)
@@ -35,5 +38,5 @@ export function parseScript(body: Buffer): Script {
       flags.add(flag)
     }
   }
-  return { sha, body, source: body.subarray(end), flags }
+  return { sha, body, source: body.subarray(end), flags, listsKeys }
 }

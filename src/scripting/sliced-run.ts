@@ -20,8 +20,6 @@ export interface ScriptClient {
   /** The number of keys in the database of the script. */
   countKeys(): Promise<number>
   gone(): boolean
-  /** Asked before each slice. True stops the script, as after its time limit. */
-  isStuck?(): boolean
 }
 
 const CLIENT_GONE = 'The client has left, so the script was stopped. Its earlier writes were kept.'
@@ -51,7 +49,6 @@ export class SlicedRun {
     this.#sliceMs = this.#clock.now()
     const stop = this.#whyStop(this.#sliceMs)
     if (stop !== null) throw stop
-    if (this.#client.isStuck?.() === true) throw new ScriptStopped(TOO_LONG)
   }
 
   end(): void {

@@ -377,4 +377,34 @@ for (const protocol of [2, 3] as const) {
   })
 }
 
+/** Each command takes 0.1 ms. SET adds a key, DEL removes one, and FLUSHDB removes all. */
+async function runExclusively(source: string): Promise<{ reply: string; ms: number; keys: number }> {
+  const clock = new TickingClock(0.1)
+  let keys = 100_000
+  const reply = await newEngine(clock).runExclusively(inputOf(source), {
+    call: (memory, start, end) => {
+      const name = String(argumentsOf(memory.subarray(start, end))[0])
+      keys = Math.max(0, keys + ({ SET: 1, DEL: -1, FLUSHDB: -keys }[name] ?? 0))
+      return ONE
+    },
+    size: () => keys,
+    isOwned: () => true,
+  })
+  return { reply: reply.toString('latin1'), ms: clock.now(), keys }
+}
+
+test('an exclusive script goes on for as long as it makes its database smaller', async () => {
+  const { reply, ms, keys } = await runExclusively("for i = 1, 100000 do redis.call('DEL', i) end return 1")
+  assert.equal([reply, keys], [':1\r\n', 0])
+  assert.ok(ms > 10_000)
+})
+
+test('an endless exclusive script ends within 3 s, whatever it writes', async () => {
+  for (const body of ['', "redis.call('SET')", "redis.call('SET') pcall(redis.call, 'DEL')", "redis.call('FLUSHDB')"]) {
+    const { reply, ms } = await runExclusively(`while true do ${body} end`)
+    assert.match(reply, TOO_LONG)
+    assert.ok(ms < 3000, `${body}: ${ms} ms`)
+  }
+})
+
 test.run()

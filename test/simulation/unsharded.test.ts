@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import { BusyClock } from '../support/busy-clock.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
 import { ask, deleteOf, getOf, setOf } from '../support/operations.ts'
@@ -60,46 +61,86 @@ function fill(run: Cluster, value: string, count: number = MANY): void {
   run.clock.advance(2000)
 }
 
-const FLUSH = `local at, pages = '0', 0
+const FLUSH = `local at = '0'
 repeat
   local page = redis.call('SCAN', at, 'MATCH', ARGV[1])
-  at, pages = page[1], pages + 1
+  at = page[1]
   for _, key in ipairs(page[2]) do redis.call('DEL', key) end
-until at == '0'
-return pages`
+until at == '0'`
 
-test('a script that scans many keys runs in steps at the primary, and one that scans few stays atomic', async () => {
-  const scene = start()
-  for (const name of scene.names) {
-    fill(scene.run, 'value', 5000)
-    const say = await scene.connect(name)
-    await say('CLIENT ACK ALL')
-    assert.is(await say('EVAL', FLUSH, '0', 'key:1*'), ':1')
-    const startedMs = scene.run.clock.now()
-    assert.match(await say('EVAL', FLUSH, '0', 'key:*'), /^:[2-9]$/)
-    assert.ok(scene.run.clock.now() - startedMs < 1000, 'no round trip for each key')
-    for (const { node } of scene.run.instances.values()) assert.is(node.store.slotLive(UNSHARDED_SLOT, 0), 0)
+/** Scripts take time, so one that deletes 5,000 keys has to pause. */
+function startBusy(nodes: number = 3): SimulatedResp {
+  const clock = new BusyClock()
+  clock.lookMs = 0.25
+  const scene = new SimulatedResp({ nodes, seed: 1, node }, { clock })
+  scenes.push(scene)
+  scene.run.clock.advance(10_000)
+  fill(scene.run, 'value', 5000)
+  const follow = (): void => {
+    clock.advance(1)
+    scene.run.clock.after(1, follow)
   }
+  follow()
+  return scene
+}
+
+/** Returns when a script has deleted some of the 5,000 keys, and not all. */
+async function untilHalfway(scene: SimulatedResp): Promise<void> {
+  const { store } = primaryOf(scene.run).node
+  while (store.slotLive(UNSHARDED_SLOT, 0) >= 5000) await scene.advance(1)
+  assert.ok(store.slotLive(UNSHARDED_SLOT, 0) > 1000, 'the script has paused')
+}
+
+for (const nodes of [1, 3]) {
+  test(`with ${nodes} members, requests wait for a script that scans and pauses, but not in a sharded database`, async () => {
+    const scene = startBusy(nodes)
+    const { store } = primaryOf(scene.run).node
+    for (const name of scene.names) {
+      const [say, sharded] = [await scene.connect(name), await scene.connect(name)]
+      await sharded('SELECT 2')
+      const commands = ['GET key:4999', 'SET key:new 1', 'MGET key:7 key:4000', 'EVAL return(redis.call("DBSIZE")) 0']
+      const waiting: (() => Promise<string>)[] = []
+      for (const other of scene.names) {
+        for (const command of commands) {
+          const ask = await scene.connect(other)
+          waiting.push(() => ask(command))
+        }
+      }
+      const flushed = say('EVAL', `${FLUSH} return redis.call('DBSIZE')`, '0', 'key:*')
+      await untilHalfway(scene)
+      assert.is(await sharded('SET a 1'), '+OK')
+      assert.ok(store.slotLive(UNSHARDED_SLOT, 0) > 500, 'the script still runs')
+      const replies = await Promise.all(waiting.map((ask) => ask()))
+      assert.is(await flushed, ':0')
+      for (const reply of replies) assert.match(reply, /^(\$-1|\+OK|\*2 \$-1 \$-1|:[01])$/)
+      assert.is(await say('DEL key:new'), ':1')
+      fill(scene.run, 'value', 5000)
+    }
+  })
+}
+
+test('the reply to a script that has paused waits for the replicas', async () => {
+  const scene = startBusy()
+  const [primary, replica] = [primaryOf(scene.run), replicaOf(scene.run)]
+  const say = await scene.connect(primary.name)
+  await say('CLIENT ACK ALL')
+  assert.is(await say('EVAL', FLUSH, '0', 'key:1*'), '$-1')
+  fill(scene.run, 'value', 5000)
+  const flushed = say('EVAL', FLUSH, '0', 'key:*')
+  await untilHalfway(scene)
+  scene.run.network.cut(primary.host, replica.host)
+  const cutMs = scene.run.clock.now()
+  const reply = await flushed
+  assert.ok(reply.startsWith('-') || scene.run.clock.now() - cutMs > 1000, reply)
 })
 
-test('a script that has written is not started again, however many keys it scans', async () => {
-  const scene = start()
-  fill(scene.run, 'value', 3000)
-  const say = await scene.connect(replicaOf(scene.run).name)
-  assert.is(await say('EVAL', `redis.call('INCR', 'runs') ${FLUSH}`, '0', 'key:*'), ':1')
-  assert.is(await say('GET runs'), '$1 1')
-})
-
-test('a scan that loops is stopped within 3 s, and one whose primary dies is an error', async () => {
-  const scene = start()
-  fill(scene.run, 'value', 2100)
-  const say = await scene.connect(replicaOf(scene.run).name)
-  const endless = `redis.call('SCAN', 0) while true do redis.call('DBSIZE') end`
-  const startedMs = scene.run.clock.now()
-  assert.match(await say('EVAL', endless, '0'), /^-ERR The script ran for too long/)
-  assert.ok(scene.run.clock.now() - startedMs < 3000)
-  scene.run.clock.after(500, () => scene.run.kill(primaryOf(scene.run).name))
-  assert.match(await say('EVAL', endless, '0'), /^-OUTCOMEUNKNOWN /)
+test('a script that has paused is stopped if its member is fenced', async () => {
+  const scene = startBusy()
+  const primary = primaryOf(scene.run)
+  const flushed = (await scene.connect(primary.name))('EVAL', FLUSH, '0', 'key:*')
+  await untilHalfway(scene)
+  for (const { name } of [...scene.run.instances.values()]) if (name !== primary.name) scene.run.kill(name)
+  assert.match(await flushed, /^-ERR The member may no longer be the primary/)
 })
 
 test('scripts use any key of the database through any member, also without declaring one', async () => {

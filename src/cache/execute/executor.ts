@@ -111,6 +111,14 @@ export class Executor {
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
+  /** Waits for the writes of a function that has continued after `runFunction`. */
+  confirmEarlierWrites(slot: number, ack: AckMode, confirmMs: number, done: Finished): void {
+    const finished = this.#disk.join(confirmMs, done)
+    if (ack === AckMode.Local) finished(null)
+    else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.hasReplica(slot)) finished(notConfirmed())
+    else this.#confirm(slot, ack, true, confirmMs, finished)
+  }
+
   /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
   #confirmed(
     run: () => Effect,

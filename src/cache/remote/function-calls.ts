@@ -2,6 +2,8 @@
  * Function calls: atomic requests whose keys are in one slot travel to its primary as bytes, and
  * the `AtomicHandler` there executes them. So they cost one message and lock no slot.
  *
+ * A request that continues in later turns is the exception: its slot is locked until it ends.
+ *
  * The response is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
  */
 
@@ -13,7 +15,7 @@ import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
 import type { Context } from '../context.ts'
-import type { Executor } from '../execute/executor.ts'
+import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode } from '../operation.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
@@ -39,15 +41,21 @@ const REQUEST = struct({
 })
 
 /** Runs a request as one atomic unit, and checks its operations before it executes them. */
-export type RunUnit = (operations: OperationRunner, request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>) => void
+export type RunUnit = (
+  operations: OperationRunner,
+  request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>,
+) => Promise<void> | void
 
 export class FunctionCalls {
+  readonly #context: Context
   readonly #router: RequestRouter
   readonly #executor: Executor
   readonly #runUnit: RunUnit
   handler: AtomicHandler | null = null
 
-  constructor({ calls, clock }: Context, router: RequestRouter, executor: Executor, runUnit: RunUnit) {
+  constructor(context: Context, router: RequestRouter, executor: Executor, runUnit: RunUnit) {
+    const { calls, clock } = context
+    this.#context = context
     this.#router = router
     this.#executor = executor
     this.#runUnit = runUnit
@@ -69,15 +77,7 @@ export class FunctionCalls {
       possiblyApplied: false,
       requester,
       room,
-      execute: (confirmMs) =>
-        this.#executor.runFunction(
-          (operations) => this.#runUnit(operations, request),
-          slot,
-          ack,
-          confirmMs,
-          timing,
-          done,
-        ),
+      execute: (confirmMs) => this.#execute(request, slot, ack, confirmMs, timing, done),
       encode: (timeoutMs, _sentMs, heardBytes) =>
         encode(REQUEST, { slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
@@ -86,6 +86,37 @@ export class FunctionCalls {
         done(null)
       },
       fail: done,
+    })
+  }
+
+  #execute(
+    request: Parameters<RunUnit>[1],
+    slot: number,
+    ack: AckMode,
+    confirmMs: number,
+    timing: Timing | null,
+    done: Finished,
+  ): void {
+    let continues = false
+    const run = (operations: OperationRunner): void => {
+      const rest = this.#runUnit(operations, request)
+      if (!(rest instanceof Promise)) return
+      continues = true
+      this.finishLater(rest, slot, ack, confirmMs, done)
+    }
+    this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
+      if (!continues) done(error)
+    })
+  }
+
+  /** Locks the slot until the rest of a request has run, and then waits for replicas and disk. */
+  finishLater(rest: Promise<void>, slot: number, ack: AckMode, confirmMs: number, done: Finished): void {
+    const { ownership } = this.#context
+    ownership.lockSlots([slot])
+    void rest.then(() => {
+      ownership.unlockSlots([slot])
+      this.#executor.confirmEarlierWrites(slot, ack, confirmMs, done)
+      this.#router.retryQueued()
     })
   }
 
@@ -105,12 +136,15 @@ export class FunctionCalls {
         return
       }
       let result: Buffer = Buffer.of()
-      const run = (execute: Execute): void => {
-        result = handler(body, keys, execute, databaseOf(first, 0))
+      const keep = (produced: Buffer): void => {
+        result = produced
         window.produced(0, result.length)
       }
-      const runUnit = (operations: OperationRunner): void => this.#runUnit(operations, { origin, stores, run })
-      this.#executor.runFunction(runUnit, slot, ack as AckMode, confirmMs, timing, (error) => {
+      const run = (execute: Execute): Promise<void> | void => {
+        const produced = handler(body, keys, execute, databaseOf(first, 0))
+        return produced instanceof Promise ? produced.then(keep) : keep(produced)
+      }
+      this.#execute({ origin, stores, run }, slot, ack as AckMode, confirmMs, timing, (error) => {
         window.sent(result.length)
         if (error !== null) respond(encodeError(error, timing))
         else if (result.length > MAX_UNIT_RESULT_BYTES)

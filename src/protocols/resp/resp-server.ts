@@ -211,8 +211,7 @@ export class RespServer {
       table,
       atomic: this.#atomic,
       logger: options.logger,
-      clock: options.clock,
-      session: (user, fail) => scriptSession(this.#context.server, options.cache, user, fail),
+      session: (user) => scriptSession(this.#context.server, options.cache, user),
       maxReplyBytes: options.clientMemory.maxResponseBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)

@@ -33,7 +33,7 @@ function append(cluster: CacheCluster, by: string, key: string, ack: AckMode = A
     ack,
     requester: null,
     origin: '',
-    run: () => events.push('run here'),
+    run: () => void events.push('run here'),
     encode: () => Buffer.from('text'),
     onResult: (result) => events.push(String(result)),
     done: (error) => events.push(error?.code ?? 'done'),

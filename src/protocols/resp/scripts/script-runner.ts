@@ -4,17 +4,15 @@
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
  * keys, and each `redis.call` returns at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own. In a database that is not sharded, every
- * script is an atomic request at the primary, on any key. Only one that scans many keys before
- * its first write is not (`long-scans.ts`).
+ * script is an atomic request at the primary, on any key. One that lists keys may pause there,
+ * while the other requests of these databases wait (`scripting/exclusive-run.ts`).
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
 import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../../cache/response-room.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
-import type { Clock } from '../../../lib/clock.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import { CacheError, ERRORS } from '../../../model/errors.ts'
-import { isSharded, slotIn, UNSHARDED_SLOT } from '../../../model/slot.ts'
+import { isSharded, slotIn } from '../../../model/slot.ts'
 import {
   MEMORY_PER_REPLY_BYTE,
   MIN_MEMORY_BYTES,
@@ -33,7 +31,6 @@ import {
   UnknownCommandError,
 } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { isLongScan } from '../commands/keys/keyspace.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
 import {
@@ -51,19 +48,17 @@ import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '.
 import { Arguments } from '../wire/arguments.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import { errorOf } from '../wire/reply-writer.ts'
-import { LongScans, ScanProgress, type StartScan } from './long-scans.ts'
 import type { ScriptCache } from './script-cache.ts'
 
 export interface ScriptRunnerOptions {
   readonly cache: Cache
-  readonly clock: Clock
   readonly engine: ScriptEngine
   readonly scripts: ScriptCache
   readonly table: CommandTable
   readonly atomic: AtomicCommands
   readonly logger: Logger
   /** Stands for the client of another member who has this user. */
-  readonly session: (user: string, fail?: (error: unknown) => void) => Session
+  readonly session: (user: string) => Session
   /** Limit for the reply to one command of a script. */
   readonly maxReplyBytes: number
 }
@@ -75,8 +70,6 @@ interface Atomic {
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** The script runs at the primary of all keys of its database. */
   readonly hasDatabase: boolean
-  /** The script has had no effect so far, and can begin again as a long scan. */
-  mayRestart: boolean
   /** `null` unless the script may run several times. */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -88,7 +81,6 @@ interface Context {
   /** `null`: each command is a request of its own. */
   readonly atomic: Atomic | null
   readonly writer?: ScriptWriter
-  readonly progress?: ScanProgress | undefined
 }
 
 /** The requester of the writes of a script without keys, which waits for the disk at its end. */
@@ -120,13 +112,6 @@ class ScriptWriter implements Requester {
   }
 }
 
-/** Ends the atomic run of a script that is a long scan. */
-class LongScanFound extends Error {}
-
-/** In place of a reply: this byte, which begins no reply, and the name of the primary. */
-const LONG_SCAN = 0
-/** How long the writes of a long scan may take to reach a replica. */
-const CONFIRM_MS = 5000
 const SHA_LENGTH = 40
 const LENGTH_BYTES = 4
 /** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
@@ -152,23 +137,23 @@ export class ScriptRunner implements Scripts {
   /** For commands that reply at once. */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
-  readonly #longScans: LongScans
 
   constructor(options: ScriptRunnerOptions) {
     this.#options = options
-    const { atomic, cache, clock } = options
-    this.#longScans = new LongScans(cache, clock, this.#startLongScan)
+    const { atomic, cache } = options
     cache.handleAtomic((request, keys, execute, database) => {
       if (request[0] === COMMANDS_REQUEST)
         return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
-      return this.#serve(request, keys, {
-        execute,
-        database,
-        spansSlots: false,
-        isWholeRequest: true,
-        time: { startedMs: null },
-        effects: [],
-      })
+      try {
+        const { input, readOnly } = this.#decode(request, keys)
+        const session = options.session(input.user)
+        session.select(database)
+        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute)
+        const unit = { execute, database, spansSlots: false, time: { startedMs: null }, effects: [] }
+        return this.#runAtomically(session, input, readOnly, unit)
+      } catch (error) {
+        return this.#failure(error)
+      }
     })
   }
 
@@ -176,11 +161,7 @@ export class ScriptRunner implements Scripts {
     this.#admit(call, done, (input, readOnly) => {
       if (call.keys.length === 0 && isSharded(call.session.database))
         this.#runInSlices(call.session, input, readOnly, done)
-      else
-        this.#runAsUnit(call, this.#prepared(call.session, input, readOnly), (reply) => {
-          if (typeof reply === 'string' || reply[0] !== LONG_SCAN) done(reply)
-          else this.#runAsLongScan(call.session, reply.toString('utf8', 1), input, readOnly, done)
-        })
+      else this.#runAsUnit(call.session, input, readOnly, done)
     })
   }
 
@@ -257,15 +238,9 @@ export class ScriptRunner implements Scripts {
     else this.#find(sha, session.barrier.around(found))
   }
 
-  #runInSlices(
-    session: Session,
-    input: ScriptInput,
-    readOnly: boolean,
-    done: (reply: Buffer | string) => void,
-    progress?: ScanProgress,
-  ): void {
+  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
     const writer = new ScriptWriter(session)
-    const client = this.#clientOf({ session, readOnly, atomic: null, writer, progress })
+    const client = this.#clientOf({ session, readOnly, atomic: null, writer })
     const finish = (reply: Buffer): void => {
       if (writer.hasWritten)
         session.cache.cluster.sync((error) => done(error === null ? reply : errorText(error, Op.Get)))
@@ -284,80 +259,19 @@ export class ScriptRunner implements Scripts {
       })
   }
 
-  #runAsLongScan(
-    session: Session,
-    primary: string,
-    input: ScriptInput,
-    readOnly: boolean,
-    done: (reply: Buffer) => void,
-  ): void {
-    const request = new ByteWriter().u8(session.database).u8(readOnly ? AckMode.Local : session.ack)
-    request.block(encodeRequest(input, readOnly))
-    for (const key of input.keys) request.block(key)
-    const id = `${session.id} ${this.#options.engine.newSeed()}`
-    this.#longScans.run(primary, id, request.toBuffer(), session, session.barrier.around(done))
-  }
-
-  readonly #startLongScan: StartScan = (request, done) => {
-    const { cache, clock, logger } = this.#options
-    try {
-      const reader = new ByteReader(request)
-      const [database, ack, encoded] = [reader.u8(), reader.u8() as AckMode, reader.block()]
-      const keys: Buffer[] = []
-      while (reader.remaining > 0) keys.push(reader.block())
-      const { input, readOnly } = this.#decode(encoded, keys)
-      const session = this.#options.session(input.user, (error) => {
-        logger.error({ err: error }, 'internal error')
-        session.gone = true
-      })
-      session.select(database)
-      // The script waits for the replicas once, at its end.
-      session.ack = AckMode.Local
-      const sinceMs = cache.cluster.turnMs
-      const finish = (reply: Buffer | string): void =>
-        this.#confirm(session, ack, sinceMs, (error) => {
-          const result = error ?? reply
-          done(typeof result === 'string' ? errorReply(result) : result)
-        })
-      this.#runInSlices(session, input, readOnly, finish, new ScanProgress(session.cache, clock))
-      return () => {
-        session.gone = true
-      }
-    } catch (error) {
-      done(this.#failure(error))
-      return () => {}
-    }
-  }
-
-  /** Waits until the replicas have the writes of a long scan. `done` gets the text of an error. */
-  #confirm(session: Session, ack: AckMode, sinceMs: number, done: (error: string | null) => void): void {
-    if (ack === AckMode.Local) {
-      done(null)
-      return
-    }
-    // Only this notices a failover since the first write.
-    session.cache.cluster.confirm([UNSHARDED_SLOT], sinceMs, 1, CONFIRM_MS, (replicas) => {
-      if (replicas === 0) return done(errorText(new CacheError('NOT_CONFIRMED', ERRORS.NOT_CONFIRMED.meaning), Op.Get))
-      if (ack !== AckMode.All) return done(null)
-      // The acknowledgement of a script covers all earlier writes.
-      session.ack = ack
-      const empty = { script: parseScript(NO_BYTES), user: nameOf(session), keys: [], args: [], protocol: 2 } as const
-      this.#runAsUnit({ session, keys: [] }, this.#prepared(session, empty, false), (reply) =>
-        done(typeof reply === 'string' ? reply : null),
-      )
-    })
-  }
-
-  #runAsUnit(
-    { session, keys }: Pick<ScriptCall, 'session' | 'keys'>,
-    script: PreparedScript,
-    done: (reply: Buffer | string) => void,
-  ): void {
+  #runAsUnit(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
+    const { keys } = input
+    const script = this.#prepared(session, input, readOnly)
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
     const { database } = session
     const { room } = session.control
     const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
+    const keep = (result: Buffer): void => {
+      reply = result
+      // The reply may have to wait for a replica.
+      if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
+    }
     session.cache.atomically({
       // Any key leads to the slot of a database that is not sharded.
       keys: keys.length === 0 ? [NO_BYTES] : keys,
@@ -368,10 +282,9 @@ export class ScriptRunner implements Scripts {
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
+        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute).then(keep)
         effects.length = 0
-        reply = script.run({ execute, database, spansSlots, isWholeRequest: true, time: { startedMs: null }, effects })
-        // The reply may have to wait for a replica.
-        if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
+        return keep(script.run({ execute, database, spansSlots, time: { startedMs: null }, effects }))
       },
       encode: script.encode,
       onResult: (result) => {
@@ -411,20 +324,16 @@ export class ScriptRunner implements Scripts {
           result = reply
         }
         const args = argumentsOf(request, 0, request.length, new Arguments())
-        this.#command(context, args, new CommandReply(protocol), (reply) => {
-          context.progress?.replied(args, reply)
-          done(reply)
-        })
+        this.#command(context, args, new CommandReply(protocol), (reply) => done(reply))
         return result ?? new Promise((resolve) => (done = resolve))
       },
       countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
       gone: () => session.gone,
-      isStuck: () => context.progress?.isStuck === true,
       ownBytes: () => context.writer?.ownBytes ?? 0,
     }
   }
 
-  /** Runs a script that another member has sent. */
+  /** Runs a script of a transaction that another member has sent. */
   readonly #serve: ServeScript = (request, routedKeys, unit) => {
     try {
       const { input, readOnly } = this.#decode(request, routedKeys)
@@ -446,6 +355,16 @@ export class ScriptRunner implements Scripts {
     return { input: { script, user: reader.text(), keys, args, protocol }, readOnly }
   }
 
+  #runExclusively(session: Session, input: ScriptInput, readOnly: boolean, execute: Execute): Promise<Buffer> {
+    const { database } = session
+    const { local } = session.cache
+    const atomic = this.#atomicOf(session, input, { execute, database, spansSlots: false, effects: [] }, [])
+    const call = this.#callOf({ session, readOnly, atomic })
+    return this.#options.engine
+      .runExclusively(input, { call, size: () => local.size, isOwned: () => local.isOwned })
+      .catch((error: unknown) => this.#failure(error))
+  }
+
   /** `times`: the replies to TIME in earlier runs, so that the script repeats its commands. */
   #runAtomically(
     session: Session,
@@ -454,6 +373,25 @@ export class ScriptRunner implements Scripts {
     unit: ScriptUnit,
     times: Buffer[] = [],
   ): Buffer {
+    const call = this.#callOf({ session, readOnly, atomic: this.#atomicOf(session, input, unit, times) })
+    // A transaction executes SELECT after its unit.
+    const { database } = session
+    if (unit.database !== database) session.select(unit.database)
+    try {
+      return this.#options.engine.run(input, call, unit.time)
+    } catch (error) {
+      return this.#failure(error)
+    } finally {
+      if (unit.database !== database) session.select(database)
+    }
+  }
+
+  #callOf(context: Context): (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer {
+    return (memory, start, end, protocol) =>
+      this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol)
+  }
+
+  #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
     const execute: Execute = (operation) => {
       // Only the declared keys are locked, not the targets of MOVE and COPY in other databases.
       const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
@@ -467,38 +405,14 @@ export class ScriptRunner implements Scripts {
     const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
     const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
     const hasDatabase = !isSharded(unit.database) && !mayRepeat
-    const atomic = {
-      execute,
-      mayUse: this.#usable(input.keys, unit),
-      hasDatabase,
-      mayRestart: hasDatabase && unit.isWholeRequest === true,
-      repeats,
-    }
-    const context = { session, readOnly, atomic }
-    // A transaction executes SELECT after its unit.
-    const { database } = session
-    if (unit.database !== database) session.select(unit.database)
-    try {
-      return this.#options.engine.run(
-        input,
-        (memory, start, end, protocol) =>
-          this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol),
-        unit.time,
-      )
-    } catch (error) {
-      if (error instanceof LongScanFound)
-        return Buffer.from(String.fromCharCode(LONG_SCAN) + session.cache.topology.self)
-      return this.#failure(error)
-    } finally {
-      if (unit.database !== database) session.select(database)
-    }
+    return { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, repeats }
   }
 
   /**
    * The keys that an atomic script may use: if its request has keys of one slot, all keys of this
    * slot, else only the declared ones. With a single member, all keys.
    */
-  #usable(keys: readonly Buffer[], { database, spansSlots }: ScriptUnit): Atomic['mayUse'] {
+  #usable(keys: readonly Buffer[], { database, spansSlots }: Omit<ScriptUnit, 'time'>): Atomic['mayUse'] {
     const { cache } = this.#options
     const slot = slotIn(database, keys[0] ?? NO_BYTES)
     if (!spansSlots)
@@ -509,13 +423,6 @@ export class ScriptRunner implements Scripts {
 
   /** Executes a command of an atomic script. */
   #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
-    if (
-      context.atomic?.mayRestart &&
-      args.is(0, 'SCAN') &&
-      args.count > 1 &&
-      isLongScan({ args, cache: context.session.cache })
-    )
-      throw new LongScanFound()
     let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
@@ -566,7 +473,6 @@ export class ScriptRunner implements Scripts {
       rememberKeys(session, command, args)
       if (readOnly && (command.writes || command.publishes))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
-      if (atomic !== null && (command.writes || command.publishes)) atomic.mayRestart = false
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
@@ -630,6 +536,11 @@ export class ScriptRunner implements Scripts {
     writeCacheError(reply.writer, error, this.#options.logger)
     return reply.toBuffer()
   }
+}
+
+/** Only these scripts pay for a lock and a stack that can be suspended. */
+function mayPause({ script }: ScriptInput, database: number): boolean {
+  return script.listsKeys && !isSharded(database)
 }
 
 /** Why the flags of a script forbid this call, or `null`. `isReadCommand`: it is EVAL_RO. */

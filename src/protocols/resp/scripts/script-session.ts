@@ -31,20 +31,15 @@ const NO_CONNECTION: SessionControl = {
   inputBytes: 0,
 }
 
-/** `user` is the name of the user who runs the script. See `SessionControl.fail`. */
-export function scriptSession(
-  server: RespServerState,
-  cache: Cache,
-  user: string,
-  fail?: SessionControl['fail'],
-): Session {
+/** `user` is the name of the user who runs the script. */
+export function scriptSession(server: RespServerState, cache: Cache, user: string): Session {
   const session = new Session({
     id: 0,
     address: '',
     localAddress: '',
     local: true,
     server,
-    control: fail === undefined ? NO_CONNECTION : { ...NO_CONNECTION, fail },
+    control: NO_CONNECTION,
     cache,
   })
   session.user = server.access.user(user)

@@ -125,8 +125,6 @@ export interface ScriptCall {
 
 /** The atomic request in which a script with keys runs. */
 export interface ScriptUnit {
-  /** The script is a request of its own, and no part of a transaction. */
-  readonly isWholeRequest?: true
   readonly execute: Execute
   readonly database: number
   /** The request has keys of several slots, so other members provide only declared keys. */

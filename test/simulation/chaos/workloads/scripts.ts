@@ -95,7 +95,6 @@ export class Scripts {
     const scripts = new ScriptCache(cache, instance.clock)
     const runner = new ScriptRunner({
       cache,
-      clock: instance.clock,
       engine: this.#engine,
       scripts,
       table: this.#table,

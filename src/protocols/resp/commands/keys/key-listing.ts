@@ -108,6 +108,7 @@ export function listKeys(
   done: Done<KeyList>,
 ): void {
   const { clock } = session
+  const { sessions } = session.server
   const keys = new KeyList(options.query.values)
   const scan = scanWithRoom(cache, options.query, session.control.room, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
@@ -119,7 +120,7 @@ export function listKeys(
   }
 
   function next(): void {
-    if (session.gone) {
+    if (!sessions.has(session.id)) {
       scan.close()
       return
     }

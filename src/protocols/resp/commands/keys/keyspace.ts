@@ -28,11 +28,6 @@ const MAX_DRAWS = 20
 const MAX_COUNT = 10_000
 /** Each page asks all members, and a script asks for one page after the other. */
 const MIN_COUNT_IN_SCRIPTS = 1000
-/**
- * An atomic script may examine this many keys with SCAN. Higher: more scripts stay atomic, and one
- * that deletes all of them can reach its time limit on a busy machine.
- */
-const MAX_ATOMIC_SCAN_KEYS = 2000
 
 /** Returns the prefix that all keys matching the pattern have. */
 export function literalPrefix(pattern: Buffer): Buffer {
@@ -112,18 +107,6 @@ function runScanLocally(call: LocalCall): void {
   call.reply.array(2)
   call.reply.text('0')
   writeKeys()
-}
-
-/** Whether SCAN with these arguments would examine too many keys of `Cache.local` for one turn. */
-export function isLongScan({ args, cache }: Pick<Call, 'args' | 'cache'>): boolean {
-  let left = MAX_ATOMIC_SCAN_KEYS
-  try {
-    cache.local.visit(literalPrefix(keyScanOptions(args, cache.limits).pattern ?? NO_BYTES), () => --left >= 0)
-  } catch (error) {
-    // The command fails again when it is executed.
-    if (!(error instanceof ReplyError)) throw error
-  }
-  return left < 0
 }
 
 function runRandomKeyLocally(call: LocalCall): void {

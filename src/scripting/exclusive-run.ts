@@ -1,0 +1,72 @@
+/**
+ * ExclusiveRun: the time of an atomic script that may take long, because it goes through all keys
+ * of a database that is not sharded. Other requests for these keys wait until it ends.
+ *
+ * The first slice has `MAX_RUN_MS`, like any atomic script. After that, the script pauses
+ * regularly, so that its member stays in contact with the others and serves other slots. It has
+ * `MAX_EXCLUSIVE_MS`, and more time for as long as it makes its database smaller.
+ */
+import type { Clock } from '../lib/clock.ts'
+import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
+import { EXCLUSIVE_SLICE_MS, MAX_EXCLUSIVE_MS, MAX_RUN_MS, PROGRESS_KEYS, PROGRESS_MS } from './options.ts'
+
+/** A database that only the script can use. */
+export interface ExclusiveDatabase {
+  /** Executes a command, see `ScriptHost.call`. Another script may overwrite the reply. */
+  call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer
+  /** The number of its keys. */
+  size(): number
+  /** False if another member may have become its primary. */
+  isOwned(): boolean
+}
+
+const NOT_OWNED = 'The member may no longer be the primary, so the script was stopped. Its earlier writes may be kept.'
+
+export class ExclusiveRun {
+  readonly #clock: Clock
+  readonly #database: ExclusiveDatabase
+  #deadlineMs: number
+  #sliceEndMs: number
+  /** The size of the database, read again after each pause, so that expiry is no progress. */
+  #keys: number
+  /** By how much the script has made the database smaller since it last got more time. */
+  #removedKeys = 0
+
+  constructor(clock: Clock, database: ExclusiveDatabase) {
+    this.#clock = clock
+    this.#database = database
+    this.#deadlineMs = clock.now() + MAX_EXCLUSIVE_MS
+    this.#sliceEndMs = clock.now() + MAX_RUN_MS
+    this.#keys = database.size()
+  }
+
+  /** See `ScriptHost.isDue`. Throws `ScriptStopped`. */
+  isDue(): boolean {
+    const nowMs = this.#clock.now()
+    if (nowMs < this.#sliceEndMs) return false
+    const keys = this.#database.size()
+    this.#removedKeys += this.#keys - keys
+    this.#keys = keys
+    if (this.#removedKeys >= PROGRESS_KEYS) {
+      this.#removedKeys = 0
+      this.#deadlineMs = Math.max(this.#deadlineMs, nowMs + PROGRESS_MS)
+    }
+    if (nowMs > this.#deadlineMs) throw new ScriptStopped(TOO_LONG)
+    return true
+  }
+
+  /** Lets the member do other work. Rejects with `ScriptStopped`. */
+  async pause(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.soon(resolve))
+    if (!this.#database.isOwned()) throw new ScriptStopped(NOT_OWNED)
+    this.#keys = this.#database.size()
+    this.#sliceEndMs = this.#clock.now() + EXCLUSIVE_SLICE_MS
+  }
+
+  call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer | Promise<Buffer> {
+    const reply = this.#database.call(memory, start, end, protocol)
+    if (!this.isDue()) return reply
+    const kept = Buffer.from(reply)
+    return this.pause().then(() => kept)
+  }
+}
