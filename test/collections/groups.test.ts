@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { GroupCommand, StreamCommand, StringReader, TrimBy } from '../../src/collections/index.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import type { ErrorCode } from '../../src/model/errors.ts'
 import { StoredCollection } from './stored.ts'
 
@@ -13,6 +14,10 @@ function add(stored: StoredCollection): ErrorCode | null {
 
 function read(stored: StoredCollection, count: number): ErrorCode | null {
   return stored.run(GroupCommand.Read, '', 'group', 'consumer', String(count), '0')
+}
+
+function entriesOf({ runner }: StoredCollection): number {
+  return new StringReader(runner.results.view()).count() / 2
 }
 
 /** Reads and acknowledges one entry. */
@@ -33,7 +38,7 @@ function streamOf(entries: number): StoredCollection {
 /** The items that are examined to read and acknowledge 500 entries. */
 function stepsWith(pending: number): number {
   const stored = streamOf(pending + 500)
-  read(stored, pending)
+  for (let left = pending; left > 0; left -= 100) read(stored, 100)
   const { items } = stored.runner.collection
   const [seekFirst, next] = [items.seekFirst.bind(items), items.next.bind(items)]
   let steps = 0
@@ -69,11 +74,35 @@ test('a stream that may not grow for new entries can still be read', () => {
   for (let i = 0; i < 100; i++) consume(stored)
 })
 
-test('a read without room for its reply or its pending entries changes nothing', () => {
+test('a read delivers as many entries as have room, and a replica delivers the same', () => {
+  const [stored, replica] = [streamOf(2000), new StoredCollection()]
+  const copy = Buffer.from(stored.value as Buffer)
+  stored.runner.collection.mayGrow = () => false
+  assert.equal(read(stored, 2000), null)
+  const delivered = entriesOf(stored)
+  assert.ok(delivered > 0 && delivered < 2000)
+  const effect = stored.runner.effect as Buffer
+  const entry = new Entry().setValue(copy)
+  entry.kind = ValueKind.Stream
+  assert.equal(replica.runner.run(effect, 0, effect.length, entry), null)
+  assert.ok(stored.value?.equals(copy))
+})
+
+test('one command delivers at most 5,000 entries', () => {
+  const stored = streamOf(6000)
+  for (const expected of [5000, 1000]) {
+    read(stored, 1e6)
+    assert.equal(entriesOf(stored), expected)
+  }
+  stored.run(GroupCommand.ReadAgain, '', 'group', 'consumer', '1000000', Buffer.alloc(16))
+  assert.equal(entriesOf(stored), 5000)
+  stored.run(GroupCommand.ClaimIdle, '', 'group', 'other', '0', '0', Buffer.alloc(16), '1000000')
+  assert.equal(stored.runner.count, 5000)
+})
+
+test('a read without room for its reply changes nothing', () => {
   const stored = streamOf(2000)
   const before = Buffer.from(stored.value as Buffer)
-  stored.runner.collection.mayGrow = () => false
-  assert.equal(read(stored, 2000), 'OUT_OF_MEMORY')
   stored.runner.mayReturn = () => false
   assert.equal(read(stored, 1), 'MESSAGE_TOO_LARGE')
   assert.ok(stored.value?.equals(before))

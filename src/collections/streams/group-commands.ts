@@ -5,12 +5,13 @@
  * A command that uses the time has it as a further argument before the group. Clients leave it
  * empty, and replicas get the time of the primary.
  */
-import { MalformedError } from '../../lib/bytes.ts'
+import { ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, flags, tableOf } from '../../lib/codes.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from '../call.ts'
+import { NoRoomError } from '../collection.ts'
 import { writeString } from '../item-encoding.ts'
 import { Deliveries } from './deliveries.ts'
 import { addNumbers, idFrom, refuse, StreamRefusal } from './entry-commands.ts'
@@ -71,6 +72,11 @@ export const ClaimOption = flags('ClaimOption', {
 
 /** `ClaimIdle` looks at this many pending entries for each one of its limit, as in Redis. */
 const ATTEMPTS_PER_CLAIM = 10
+/**
+ * Larger limits of reads and of `ClaimIdle` have the same effect. Higher: longer pauses of the
+ * primary and its replicas, by about 30 ms for each thousand.
+ */
+const MAX_DELIVERIES = 5000
 /**
  * A read that finds nothing records its attempt only if the last one is at least this old. Higher:
  * fewer writes by consumers that poll, and their idle times are too long by up to this much.
@@ -163,12 +169,38 @@ function saved(call: Call): null {
   return null
 }
 
+/** Delivers fewer entries if memory is short, because only consumers can empty a full queue. */
 function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
-  const { args } = call
-  const deliveries = new Deliveries(call, stream, group)
-  const consumer = deliveries.by(args.bytes(), nowMs)
-  const limit = args.integer()
+  const { args, collection } = call
+  const name = args.bytes()
+  let limit = Math.min(args.integer(), MAX_DELIVERIES)
   const isAcknowledged = args.integer() === 1
+  for (;;) {
+    try {
+      return deliver(call, { ...group }, nowMs, name, limit, isAcknowledged)
+    } catch (error) {
+      if (!(error instanceof NoRoomError) || limit <= 1) throw error
+    }
+    limit >>= 1
+    stream.open(collection.open(collection.buffer, collection.start, collection.end))
+    call.results.reset()
+    const effect = new ByteWriter().u8(GroupCommand.Read)
+    for (const arg of [nowMs, group.name, name, limit, Number(isAcknowledged)])
+      writeString(effect, typeof arg === 'number' ? Buffer.from(String(arg)) : arg)
+    call.effect = effect.toBuffer()
+  }
+}
+
+function deliver(
+  call: Call,
+  group: Group,
+  nowMs: number,
+  name: Buffer,
+  limit: number,
+  isAcknowledged: boolean,
+): ErrorCode | null {
+  const deliveries = new Deliveries(call, stream, group)
+  const consumer = deliveries.by(name, nowMs)
   const ids: Buffer[] = []
   for (let more = stream.seekAfter(group.lastId); more && ids.length < limit; more = stream.next()) {
     ids.push(Buffer.from(stream.entry.id))
@@ -190,7 +222,7 @@ function readAgain(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args } = call
   const deliveries = new Deliveries(call, stream, group)
   const consumer = deliveries.by(args.bytes(), nowMs)
-  let left = args.integer()
+  let left = Math.min(args.integer(), MAX_DELIVERIES)
   const after = idFrom(args.bytes())
   for (const id of consumer === null ? [] : groups.idsOf(consumer, after)) {
     if (compareIds(id, after) === 0) continue
@@ -268,7 +300,7 @@ function claimIdle(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args, results } = call
   const claimed = new Claim(call, group, nowMs)
   const from = idFrom(args.bytes())
-  let left = args.integer()
+  let left = Math.min(args.integer(), MAX_DELIVERIES)
   let attempts = left * ATTEMPTS_PER_CLAIM
   let next = LOWEST_ID
   const deleted: Buffer[] = []
