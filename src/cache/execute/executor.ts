@@ -111,9 +111,14 @@ export class Executor {
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
-  /** Waits for the writes of a function that has continued after `runFunction`. */
-  confirmEarlierWrites(slot: number, ack: AckMode, confirmMs: number, done: Finished): void {
-    const finished = this.#disk.join(confirmMs, done)
+  /** For `confirmEarlierWrites`. */
+  get diskChanges(): number {
+    return this.#disk.changes
+  }
+
+  /** Waits for the writes of a function that has paused. It began at `diskChanges`. */
+  confirmEarlierWrites(slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
+    const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, done) : done
     if (ack === AckMode.Local) finished(null)
     else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.hasReplica(slot)) finished(notConfirmed())
     else this.#confirm(slot, ack, true, confirmMs, finished)

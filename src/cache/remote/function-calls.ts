@@ -97,12 +97,13 @@ export class FunctionCalls {
     timing: Timing | null,
     done: Finished,
   ): void {
+    const { diskChanges } = this.#executor
     let continues = false
     const run = (operations: OperationRunner): void => {
       const rest = this.#runUnit(operations, request)
       if (!(rest instanceof Promise)) return
       continues = true
-      this.finishLater(rest, slot, ack, confirmMs, done)
+      this.finishLater(rest, slot, ack, diskChanges, confirmMs, done)
     }
     this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
       if (!continues) done(error)
@@ -110,13 +111,14 @@ export class FunctionCalls {
   }
 
   /** Locks the slot until the rest of a request has run, and then waits for replicas and disk. */
-  finishLater(rest: Promise<void>, slot: number, ack: AckMode, confirmMs: number, done: Finished): void {
+  finishLater(rest: Promise<void>, slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
     const { ownership } = this.#context
     ownership.lockSlots([slot])
     void rest.then(() => {
       ownership.unlockSlots([slot])
-      this.#executor.confirmEarlierWrites(slot, ack, confirmMs, done)
+      // The waiting requests come first, because the client's next one may lock the slot again.
       this.#router.retryQueued()
+      this.#executor.confirmEarlierWrites(slot, ack, diskChanges, confirmMs, done)
     })
   }
 
