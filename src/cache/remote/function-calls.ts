@@ -111,7 +111,14 @@ export class FunctionCalls {
   }
 
   /** Locks the slot until the rest of a request has run, and then waits for replicas and disk. */
-  finishLater(rest: Promise<void>, slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
+  finishLater(
+    rest: Promise<void>,
+    slot: number,
+    ack: AckMode,
+    diskChanges: number,
+    confirmMs: number,
+    done: Finished,
+  ): void {
     const { ownership } = this.#context
     ownership.lockSlots([slot])
     void rest.then(() => {
