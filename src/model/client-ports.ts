@@ -5,7 +5,7 @@
 export interface ProtocolPorts {
   readonly http: number
   readonly resp: number
-  /** RESP for cluster clients: see protocols/resp/execute/redirects.ts. */
+  /** RESP for cluster clients: see protocols/commands/execute/redirects.ts. */
   readonly cluster: number
   readonly text: number
   readonly grpc: number

@@ -52,7 +52,7 @@ export const NOT_QUICK = [
   'test/protocols/http/connection.test.ts',
   'test/protocols/http/limits.test.ts',
   'test/protocols/http/routes/scan-response.test.ts',
-  'test/protocols/resp/commands/keys/keyspace.test.ts',
+  'test/protocols/commands/table/keys/keyspace.test.ts',
   'test/protocols/resp/limits.test.ts',
   'test/protocols/resp/pubsub-turns.test.ts',
   'test/protocols/resp/turns.test.ts',

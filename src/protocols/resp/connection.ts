@@ -21,15 +21,15 @@ import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request
 import type { Room } from '../connections/room-queue.ts'
 import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
-import { unsubscribeAll } from './commands/server/pubsub.ts'
-import type { WaitEnd } from './execute/blocked-command.ts'
-import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
-import type { Output } from './execute/pipeline.ts'
+import { unsubscribeAll } from '../commands/table/server/pubsub.ts'
+import type { WaitEnd } from '../commands/execute/blocked-command.ts'
+import { Dispatcher, type DispatcherContext } from '../commands/execute/dispatcher.ts'
+import type { Output } from '../commands/execute/pipeline.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
-import type { ChannelKind, Receiver } from './session/pubsub.ts'
-import { type RespServerState, Session, type SessionControl } from './session/session.ts'
+import type { ChannelKind, Receiver } from '../commands/session/pubsub.ts'
+import { type RespServerState, Session, type SessionControl } from '../commands/session/session.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
-import type { ErrorCounter, ReplySink, ReplyWriter } from './wire/reply-writer.ts'
+import type { ErrorCounter, ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 /** Counters of all connections of the server. */
 export interface RespCounters {

@@ -10,8 +10,8 @@
  * allocations.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
-import { NOWHERE } from './execute/buffered-reply.ts'
-import { type Protocol, type ReplySink, ReplyWriter } from './wire/reply-writer.ts'
+import { NOWHERE } from '../commands/execute/buffered-reply.ts'
+import { type Protocol, type ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
 /** More buffers exist only while more connections are writing. */

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clock } from '../../../src/lib/clock.ts'
-import { PubSub, type Receiver } from '../../../src/protocols/resp/session/pubsub.ts'
+import { PubSub, type Receiver } from '../../../src/protocols/commands/session/pubsub.ts'
 
 const test = suite('resp: pub/sub in turns')
 

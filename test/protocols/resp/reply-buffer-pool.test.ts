@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type BufferUser, ReplyBufferPool } from '../../../src/protocols/resp/reply-buffer-pool.ts'
-import type { ReplySink, ReplyWriter } from '../../../src/protocols/resp/wire/reply-writer.ts'
+import type { ReplySink, ReplyWriter } from '../../../src/protocols/commands/reply-writer.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 
 const test = suite('resp: writer pool')

@@ -18,7 +18,7 @@
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
-import { Arguments } from './arguments.ts'
+import { Arguments } from '../../commands/arguments.ts'
 import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
 

@@ -1,0 +1,343 @@
+/**
+ * Atomic commands: executes commands together and without interruption, as one atomic request of
+ * the cache. For commands whose operations depend on earlier results, and for transactions with
+ * such a command or a script. If all keys are in one slot, the commands travel to its primary:
+ *
+ *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
+ *               text writer) | u32 commands x command
+ *     command   u8 database | block script, or empty | u32 x block: its keys, or the arguments
+ *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
+ */
+import type { Cache, Execute } from '../../../cache/cache.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '../../../cache/operation.ts'
+import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Logger } from '../../../lib/logger.ts'
+import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
+import { slotOf } from '../../../model/slot.ts'
+import { DATABASES, storedKey } from '../../../model/stored-key.ts'
+import { MAX_MEMORY_BYTES } from '../../../scripting/index.ts'
+import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import type { SavedOutcome } from '../table/command.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
+import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
+import { Arguments, argumentsOf } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { Protocol, ReplyWriter } from '../reply-writer.ts'
+import { CommandReply } from './command-reply.ts'
+import { isLong, LongCommand } from './long-command.ts'
+
+/** The first byte of a request. Scripts have 0 or 1. */
+export const COMMANDS_REQUEST = 2
+const KEYS_CHANGED = 1
+const FAILED = 2
+/** Each command has this much of the limit for all replies, which is enough for an error. */
+const SHORT_REPLY_BYTES = 256
+/** A script begins only if this much is left. It cannot return more of what it has popped. */
+const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
+
+/** A command on keys. */
+export interface UnitCommand {
+  readonly command: ResolvedCommand
+  readonly args: Arguments
+  readonly database: number
+  /** For EVAL. */
+  readonly script?: PreparedScript
+}
+
+export interface AtomicCall {
+  readonly session: Session
+  readonly protocol: Protocol
+  readonly commands: readonly UnitCommand[]
+  readonly watches: readonly Watch[]
+  /** A stored key that stands for all keys, because they are at one primary without locks. */
+  readonly route?: Buffer
+}
+
+/** Runs the result of `PreparedScript.encode`, and returns its reply. */
+export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
+
+/** `command` is missing in a request of another member, because this one may not know it. */
+interface Step extends Pick<UnitCommand, 'args' | 'database'> {
+  readonly command?: ResolvedCommand
+  readonly script?: Pick<PreparedScript, 'run'>
+}
+
+interface Request {
+  readonly protocol: Protocol
+  readonly commands: readonly Step[]
+  readonly watches: readonly Watch[]
+}
+
+/** One reply for each command, or the first byte of a result without replies. */
+type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
+
+/** `replies` has one reply for each command. It is `null` if a watched key has changed. */
+export type AtomicDone = Done<readonly Buffer[] | null>
+
+export class AtomicCommands {
+  readonly #table: CommandTable
+  readonly #logger: Logger
+
+  constructor(table: CommandTable, logger: Logger) {
+    this.#table = table
+    this.#logger = logger
+  }
+
+  run(call: AtomicCall, done: AtomicDone): void {
+    const { session, commands, watches } = call
+    const { cache } = session
+    const { room } = session.control
+    const keys = call.route === undefined ? commands.flatMap(storedKeysOf) : [call.route]
+    for (const { key } of watches) keys.push(key)
+    if (commands.some(({ command }) => command.writes)) {
+      session.writes(cache)
+      session.writtenSlots = null
+    }
+    const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
+    let result: Result = FAILED
+    const effects: ScriptUnit['effects'] = []
+    cache.atomically({
+      keys: [],
+      storedKeys: keys,
+      stores: commands.some(
+        ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
+      ),
+      ack: commands.some(mayWrite) ? session.ack : AckMode.Local,
+      requester: session,
+      room,
+      timing: session.timing,
+      origin: session.tracking?.origin ?? '',
+      run: (execute) => {
+        const unit = { execute, database: session.database, spansSlots, effects }
+        effects.length = 0
+        result = this.#guarded(() => this.#execute(call, cache, unit))
+        // The replies may have to wait for a replica.
+        const bytes = typeof result === 'number' ? 0 : bytesOf(result)
+        if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
+      },
+      encode: () => encodeCall(call),
+      onResult: (received) => {
+        result = decodeResult(received, commands.length)
+      },
+      done: (error) => {
+        try {
+          runEffects(effects, error)
+          if (error !== null) done(error, null)
+          else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+          else done(null, result === KEYS_CHANGED ? null : result)
+        } catch (fault) {
+          session.barrier.fail(fault)
+        }
+      },
+    })
+  }
+
+  /** Executes a request of another member. `cache` and `execute` are those of `database`. */
+  serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
+    const unit = { execute, database, spansSlots: false, effects: [] }
+    return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
+  }
+
+  /** The fault barrier within the cache, which may have locked slots and has no client here. */
+  #guarded(execute: () => Result): Result {
+    try {
+      return execute()
+    } catch (fault) {
+      rethrowIfFatal(fault)
+      this.#logger.error({ err: fault }, 'internal error')
+      return FAILED
+    }
+  }
+
+  #execute({ protocol, watches, commands }: Request, cache: Cache, unit: Omit<ScriptUnit, 'time'>): Result {
+    for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
+    const reply = new CommandReply(protocol)
+    const time = { startedMs: null }
+    let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
+    return commands.map(({ command, args, database, script }) => {
+      let hasWritten = false
+      const execute: Execute = (operation) => {
+        if (database !== unit.database) operation.storeKeys(database)
+        // Commands also read what they do not return.
+        if (operationRow(operation.code)?.writes)
+          operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
+        const outcome = unit.execute(operation)
+        hasWritten ||= outcome.written
+        return outcome
+      }
+      try {
+        if (leftBytes < (script === undefined ? 0 : SCRIPT_REPLY_BYTES)) reply.writer.error(NO_ROOM_FOR_REPLY)
+        else if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
+        else {
+          const resolved = command ?? resolveCommand(this.#table.find(args), args)
+          executeCommand(resolved, args, execute, reply.writer, cache.select(database))
+        }
+      } catch (error) {
+        writeCacheError(reply.writer, error, this.#logger)
+      }
+      let one = reply.toOwnBuffer()
+      if (one.length > SHORT_REPLY_BYTES + Math.max(0, leftBytes) && !hasWritten) {
+        reply.writer.error(NO_ROOM_FOR_REPLY)
+        one = reply.toOwnBuffer()
+      }
+      leftBytes -= Math.max(0, one.length - SHORT_REPLY_BYTES)
+      return one
+    })
+  }
+}
+
+/** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
+export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
+  if (error?.row.touched !== 'no') for (const { run } of effects) run()
+}
+
+function bytesOf(replies: readonly Buffer[]): number {
+  return replies.reduce((sum, { length }) => sum + length, 0)
+}
+
+function mayWrite({ command, script }: UnitCommand): boolean {
+  return script === undefined ? command.writes : !script.readOnly
+}
+
+/** Copies of the client's keys. */
+function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
+  const keys: Buffer[] = []
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
+  return keys
+}
+
+/**
+ * Also the target of MOVE or COPY in another database, which must be locked like the others. A
+ * script without keys gets one that leads to the slot of its database.
+ */
+export function storedKeysOf(one: UnitCommand): Buffer[] {
+  const keys = keysOf(one).map((key) => storedKey(one.database, key))
+  if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
+  const { action, name } = one.command
+  if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys
+  const operation = new Operation()
+  try {
+    action.prepare(one.args, operation)
+    if (operation.targetDatabase !== null) keys.push(storedKey(operation.targetDatabase, operation.valueBytes()))
+  } catch (error) {
+    // The command fails again when it is executed.
+    if (!(error instanceof ReplyError)) throw error
+  }
+  return keys
+}
+
+/** Executes a command on keys with `execute`, and writes its reply. */
+export function executeCommand(
+  command: ResolvedCommand,
+  args: Arguments,
+  execute: Execute,
+  reply: ReplyWriter,
+  cache: Cache,
+): void {
+  const { action } = command
+  if (isLong(command, args)) {
+    const long = new LongCommand(command, args, cache.limits)
+    const partReply = new CommandReply(reply.protocol)
+    for (const part of long.inOrder()) {
+      executeCommand(command, part, execute, partReply.writer, cache)
+      if (!long.add(partReply.toOwnBuffer())) break
+      if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+    }
+    long.writeReply(reply)
+  } else if (action.kind === 'atomic') {
+    action.timeoutMs?.(args)
+    action.run(
+      args,
+      (operation) => {
+        const outcome = execute(operation)
+        if (outcome.error !== null) throw new CacheError(outcome.error, ERRORS[outcome.error].meaning)
+        return outcome
+      },
+      reply,
+      cache,
+    )
+  } else if (action.kind === 'one') {
+    const operation = new Operation()
+    action.prepare(args, operation)
+    const outcome = execute(operation)
+    if (outcome.error !== null)
+      reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
+    else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
+  } else if (action.kind === 'many') {
+    const operations = action.prepare(args, cache.limits)
+    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    for (let i = 0, bytes = 0; i < operations.length; i++) {
+      const operation = operations[i] as Operation
+      const outcome = copyOutcome(execute(operation))
+      // Only reads return values.
+      bytes += outcomeBytes(outcome)
+      if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+      outcomes[i] = outcome
+      if (operation.code === Op.Require && !outcome.requirementMet) i += operation.skipCount
+    }
+    action.writeReply(reply, outcomes, args)
+  }
+}
+
+/** A read of a watched key must return what it did at the time of WATCH. */
+export function requirement({ key, ms, counter, writer }: Watch): Operation {
+  const operation = new Operation().reset(Op.Require).setKey(key).setVersion(ms, counter, writer)
+  operation.isStored = true
+  operation.condition = Condition.IfUnchanged
+  return operation
+}
+
+function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
+  const request = new ByteWriter(256).u8(COMMANDS_REQUEST).u8(protocol).u16(watches.length)
+  for (const { key, ms, counter, writer } of watches) request.block(key).u48(ms).u16(counter).text(writer)
+  request.u32(commands.length)
+  for (const one of commands) {
+    const { args, database, script } = one
+    const words = script === undefined ? args : argumentsOf(keysOf(one))
+    request.u8(database).block(script?.encode() ?? NO_BYTES)
+    request.u32(words.count)
+    for (let i = 0; i < words.count; i++) request.block(words.buffer, words.start(i), words.end(i))
+  }
+  return request.toBuffer()
+}
+
+function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
+  const protocol = reader.u8() as Protocol
+  const watches: Watch[] = []
+  for (let left = reader.u16(); left > 0; left--)
+    watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
+  const commands: Step[] = []
+  for (let left = reader.u32(); left > 0; left--) {
+    const database = reader.u8()
+    if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
+    const script = reader.block()
+    const args = new Arguments()
+    args.reset(reader.buffer)
+    for (let more = reader.u32(); more > 0; more--) {
+      const length = reader.u32()
+      const start = reader.skip(length)
+      args.add(start, start + length)
+    }
+    const keys = (): Buffer[] => args.words()
+    const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
+    commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
+  }
+  return { protocol, watches, commands }
+}
+
+function encodeResult(result: Result): Buffer {
+  if (typeof result === 'number') return Buffer.of(result)
+  const writer = new ByteWriter(1 + 4 * result.length + bytesOf(result)).u8(0)
+  for (const reply of result) writer.block(reply)
+  return writer.view()
+}
+
+function decodeResult(result: Buffer, commands: number): Result {
+  const reader = new ByteReader(result)
+  const status = reader.u8()
+  if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
+  return Array.from({ length: commands }, () => reader.block())
+}

@@ -1,0 +1,163 @@
+/**
+ * Blocked command: an atomic command that is executed again after changes of its keys, until its
+ * reply is not null, its time is over, or it is ended.
+ */
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import type { Timer } from '../../../lib/clock.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { slotIn } from '../../../model/slot.ts'
+import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
+import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../table/builders.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { Arguments } from '../arguments.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+
+const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
+/** Between two attempts while a slot cannot be locked. */
+const RETRY_MS = 100
+/** With more keys, one transaction needs fewer round trips than a request for each key. */
+const MAX_PARTS = 64
+const WRONG_TYPE = Buffer.from('-WRONGTYPE')
+
+export interface BlockedCommandContext {
+  readonly atomic: AtomicCommands
+  readonly waiters: KeyWaiters
+}
+
+/**
+ * How a wait ends that has found nothing: as after its timeout, with the error of CLIENT UNBLOCK,
+ * or without a reply, because the connection closes.
+ */
+export type WaitEnd = 'timeout' | 'error' | 'closed'
+
+export class BlockedCommand {
+  readonly #protocol: 2 | 3
+  readonly #stop: () => Promise<boolean>
+  readonly #timer: Timer | null
+  readonly #done: AtomicDone
+  #ended = false
+  /** The command is being executed, and may take an item. */
+  isAttempting = false
+
+  /** `timeoutMs`: 0 for no limit. `done` is called once, never during this call. */
+  constructor(call: AtomicCall, timeoutMs: number, { atomic, waiters }: BlockedCommandContext, done: AtomicDone) {
+    const { session, protocol, commands } = call
+    const [{ command, args }] = commands as [AtomicCall['commands'][0]]
+    const keys: Buffer[] = []
+    for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
+    const group = command.action.kind === 'atomic' ? command.action.group?.(args) : undefined
+    // A command that moves elements waits only for its source, and can fail because of its target.
+    const moves = command.row.keys === MOVED_KEYS
+    // A group is gone with its stream.
+    const waitsForType = !moves && group === undefined
+    const pinned = pin(call)
+    let isFirst = true
+    const attempt = (): Promise<Attempt> =>
+      new Promise<Attempt>((resolve, reject) => {
+        const wasBlocked = !isFirst
+        isFirst = false
+        let parts: AtomicCall[] = []
+        const finish: AtomicDone = (...result) => {
+          this.#timer?.cancel()
+          resolve('done')
+          this.#done(...result)
+        }
+        // The attempt must end, because the other clients of its keys wait for it.
+        const barrier = new FaultBarrier(reject)
+        const tryNext = (found: Attempt): void => {
+          session.control.room?.release()
+          const part = parts.shift()
+          if (part === undefined || session.gone) {
+            resolve(part === undefined ? found : 'unfit')
+            return
+          }
+          const tried: AtomicDone = (...result) => {
+            const [error, replies] = result
+            const reply = replies?.[0] ?? NO_BYTES
+            if (NULL_REPLIES.some((one) => one.equals(reply))) tryNext(found)
+            else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit')
+            else if (wasBlocked && error?.code === 'TRY_AGAIN')
+              session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+            else finish(...result)
+          }
+          atomic.run(part, barrier.around(tried))
+        }
+        const begin = (fixed: AtomicCall | CacheError): void => {
+          if (fixed instanceof CacheError) {
+            finish(fixed, null)
+            return
+          }
+          parts = partsOf(fixed, keys)
+          // Readers wait for different entries, so one that finds nothing says nothing of others.
+          tryNext(command.writes ? 'nothing' : 'unfit')
+        }
+        pinned.then(begin).catch(reject)
+      }).catch((error) => {
+        session.barrier.fail(error)
+        return 'unfit'
+      })
+    this.#protocol = protocol
+    this.#done = session.barrier.around(done)
+    // The time can be over before the command has had its turn.
+    const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
+    this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
+    this.#stop = waiters.wait({
+      database: session.database,
+      keys: moves ? keys.slice(0, 1) : keys,
+      group,
+      attempt: () => {
+        this.isAttempting = true
+        return attempt().finally(() => {
+          this.isAttempting = false
+        })
+      },
+    })
+  }
+
+  /** Ends the command. An attempt in progress still gets its reply, as it may take an item. */
+  end(how: WaitEnd, succeedsAtLast?: () => Promise<boolean>): void {
+    if (this.#ended) return
+    this.#ended = true
+    this.#timer?.cancel()
+    const nothing = this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
+    const reply = { timeout: nothing, error: '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n', closed: '' }[how]
+    void this.#stop().then(async (isDone) => {
+      if (!isDone && !(await succeedsAtLast?.())) this.#done(null, [Buffer.from(reply)])
+    })
+  }
+}
+
+/** Begins at once, so that the command misses no change while it waits for its first attempt. */
+function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
+  const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
+  const { action } = command
+  return new Promise((resolve) => {
+    if (action.kind !== 'atomic' || action.pin === undefined) return resolve(call)
+    action.pin(args, call.session, (error, fixed) =>
+      resolve(error ?? { ...call, commands: [{ command, args: fixed, database }] }),
+    )
+  })
+}
+
+/**
+ * A command such as `BLPOP a b 0` becomes `BLPOP a 0` and `BLPOP b 0` if its keys are in several
+ * slots. Each part runs at its primary. As one command, it would lock all slots.
+ */
+function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
+  const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
+  const [first, last] = command.row.keys
+  const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
+  if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
+  if (new Set(keys.map((key) => slotIn(database, key))).size === 1) return [call]
+  return keys.map((_, i) => {
+    const part = new Arguments()
+    part.reset(args.buffer)
+    for (const at of [0, first + i, args.count - 1]) part.add(args.start(at), args.end(at))
+    return { ...call, commands: [{ command, args: part, database }] }
+  })
+}
+
+function isWrongType(reply: Buffer): boolean {
+  return reply.subarray(0, WRONG_TYPE.length).equals(WRONG_TYPE)
+}

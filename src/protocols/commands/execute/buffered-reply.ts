@@ -1,0 +1,53 @@
+/**
+ * BufferedReply: a reply that cannot be sent yet, because earlier replies are missing or because it
+ * is not complete. Reusable after `moveTo`.
+ */
+import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from '../reply-writer.ts'
+
+/** Most replies are shorter. */
+const SLAB_BYTES = 512
+
+export class BufferedReply implements ReplySink {
+  readonly errors: ErrorCounter | null
+  readonly #slabBytes: number
+  #reply: ReplyWriter | null = null
+  readonly #chunks: { readonly buffer: Buffer; readonly end: number }[] = []
+  #bytes = 0
+
+  constructor(errors: ErrorCounter | null = null, slabBytes: number = SLAB_BYTES) {
+    this.errors = errors
+    this.#slabBytes = slabBytes
+  }
+
+  /** Starts a reply. */
+  open(protocol: Protocol): this {
+    this.reply.protocol = protocol
+    return this
+  }
+
+  get reply(): ReplyWriter {
+    this.#reply ??= new ReplyWriter(this, this.#slabBytes)
+    return this.#reply
+  }
+
+  get bytes(): number {
+    return this.#bytes + this.reply.length
+  }
+
+  take(buffer: Buffer, end: number): boolean {
+    this.#bytes += end
+    this.#chunks.push({ buffer, end })
+    return false
+  }
+
+  /** Moves the reply to `target`. */
+  moveTo(target: ReplyWriter): void {
+    for (const { buffer, end } of this.#chunks) target.adopt(buffer, end)
+    this.#chunks.length = 0
+    this.#bytes = 0
+    this.reply.moveTo(target)
+  }
+}
+
+/** Discards replies, for example after CLIENT REPLY OFF. */
+export const NOWHERE: ReplySink = { take: () => true }

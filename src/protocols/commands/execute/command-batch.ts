@@ -1,0 +1,142 @@
+/**
+ * Command batch: consecutive commands of one client that are parsed, looked up and executed
+ * together. See `batch-parser.ts`.
+ *
+ * Besides plain GET and SET, it takes all commands that consist of one operation, have the flag
+ * `fast`, and do not read their arguments for the reply. So no command takes long, and the time
+ * slice can be checked after the batch.
+ */
+import type { User } from '../../../access/index.ts'
+import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../../cache/operation.ts'
+import { BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
+import type { CommandTable, ResolvedCommand } from '../table/command-table.ts'
+import { denialOf } from '../table/permissions.ts'
+import { Arguments } from '../arguments.ts'
+import { argument, type BatchLimits, type OperationParser } from '../../resp/wire/batch-parser.ts'
+import type { Parser } from '../../resp/wire/parser.ts'
+import { ReplyError } from '../reply-error.ts'
+
+/** Commands with more arguments or bytes are executed on their own. */
+const MAX_ARGUMENTS = 99
+const MAX_COMMAND_BYTES = 4096
+
+const CR = 0x0d
+const LF = 0x0a
+const STAR = 0x2a
+const ZERO = 0x30
+
+export class CommandBatch extends OperationBatch implements OperationParser {
+  readonly #table: CommandTable
+  readonly #limits: BatchLimits
+  readonly #getCommand: ResolvedCommand
+  readonly #setCommand: ResolvedCommand
+  /** By request, for operations. */
+  readonly #commands: ResolvedCommand[]
+  readonly #args = new Arguments()
+  /** The user, if the commands need a check. */
+  #limitedUser: User | null = null
+
+  constructor(table: CommandTable, limits: BatchLimits) {
+    super()
+    this.#table = table
+    this.#limits = limits
+    this.#getCommand = table.named('GET')
+    this.#setCommand = table.named('SET')
+    this.#commands = new Array(BATCH_CAPACITY).fill(this.#getCommand)
+  }
+
+  /**
+   * Reads the commands at the start of the input that belong in one batch and that the user may
+   * execute. They remain in the input.
+   */
+  read(source: Parser, limitedUser: User | null): void {
+    this.#limitedUser = limitedUser
+    source.readBatch(this.#limits, this, this)
+    if (limitedUser !== null) this.count = this.#permittedCount(limitedUser)
+  }
+
+  commandOf(i: number): ResolvedCommand {
+    const at = this.valueStart[i] as number
+    if (at === IS_OPERATION) return this.#commands[i] as ResolvedCommand
+    return at === NO_VALUE ? this.#getCommand : this.#setCommand
+  }
+
+  /** Takes operation `i` out of the batch, in exchange for another object. */
+  exchange(i: number, operation: Operation): Operation {
+    const taken = this.operations[i] as Operation
+    this.operations[i] = operation
+    return taken
+  }
+
+  parse(_run: OperationBatch, at: number, to: number, i: number): number {
+    const end = this.#parseCommand(at, to, i)
+    if (end < 0) return -1
+    const args = this.#args
+    const command = this.#commands[i] as ResolvedCommand
+    const { action } = command
+    if (action.kind !== 'one' || action.needsArguments?.(args)) return -1
+    if (this.#limitedUser !== null && denialOf(this.#limitedUser, command, args) !== null) return -1
+    const operation = this.operations[i] as Operation
+    try {
+      action.prepare(args, operation)
+    } catch (error) {
+      if (error instanceof ReplyError) return -1
+      throw error
+    }
+    // A batch cannot wait for replicas.
+    if (operation.ack !== AckMode.Local) return -1
+    this.keyStart[i] = operation.keyStart
+    this.keyEnd[i] = operation.keyEnd
+    this.valueStart[i] = IS_OPERATION
+    return end
+  }
+
+  /**
+   * Returns the offset behind the command, or -1 as soon as its name shows that it does not belong
+   * in a batch. Sets the command of request `i`, and uses its positions.
+   */
+  #parseCommand(from: number, to: number, i: number): number {
+    const { buffer, keyStart, keyEnd } = this
+    if (buffer[from] !== STAR) return -1
+    let at = from + 1
+    let count = (buffer[at++] as number) - ZERO
+    if (count < 1 || count > 9) return -1
+    if (buffer[at] !== CR) {
+      const digit = (buffer[at++] as number) - ZERO
+      if (digit < 0 || digit > 9) return -1
+      count = 10 * count + digit
+    }
+    if (buffer[at] !== CR || buffer[at + 1] !== LF || count > MAX_ARGUMENTS) return -1
+    at += 2
+    const end = Math.min(to, from + MAX_COMMAND_BYTES)
+    const args = this.#args
+    args.reset(buffer)
+    for (let k = 0; k < count; k++) {
+      at = argument(buffer, at, end, this.#limits.maxValueBytes, keyStart, keyEnd, i)
+      if (at < 0) return -1
+      args.add(keyStart[i] as number, keyEnd[i] as number)
+      if (k > 0) continue
+      const command = this.#table.find(args)
+      if (command === undefined || !command.isBatched || !command.accepts(count)) return -1
+      this.#commands[i] = command
+    }
+    return at
+  }
+
+  /** Returns how many requests from the start of the batch the user may execute. */
+  #permittedCount(user: User): number {
+    const { buffer, count, keyStart, keyEnd, valueStart } = this
+    const reads = user.mayRun('get')
+    const writes = user.mayRun('set')
+    for (let i = 0; i < count; i++) {
+      const start = keyStart[i] as number
+      const end = keyEnd[i] as number
+      const at = valueStart[i] as number
+      if (at === IS_OPERATION) continue
+      const isPermitted =
+        at === NO_VALUE ? reads && user.mayRead(buffer, start, end) : writes && user.mayWrite(buffer, start, end)
+      if (!isPermitted) return i
+    }
+    return count
+  }
+}

@@ -1,0 +1,39 @@
+/** CommandReply: collects the replies of commands that have no client of their own. */
+import { type Protocol, type ReplySink, ReplyWriter } from '../reply-writer.ts'
+
+const SLAB_BYTES = 16 * 1024
+
+export class CommandReply implements ReplySink {
+  readonly writer = new ReplyWriter(this, SLAB_BYTES)
+  #chunks: Buffer[] = []
+
+  constructor(protocol: Protocol = 2) {
+    this.open(protocol)
+  }
+
+  open(protocol: Protocol): this {
+    this.writer.protocol = protocol
+    return this
+  }
+
+  take(buffer: Buffer, end: number): boolean {
+    const copy = Buffer.allocUnsafe(end)
+    buffer.copy(copy, 0, 0, end)
+    this.#chunks.push(copy)
+    return true
+  }
+
+  /** Removes the reply and returns it. It stays valid. */
+  toOwnBuffer(): Buffer {
+    return this.#chunks.length === 0 ? Buffer.from(this.toBuffer()) : this.toBuffer()
+  }
+
+  /** Removes the reply and returns it. It is valid until the next command. */
+  toBuffer(): Buffer {
+    const last = this.writer.withdraw()
+    if (this.#chunks.length === 0) return last
+    const reply = Buffer.concat([...this.#chunks, last])
+    this.#chunks = []
+    return reply
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * CommandStats: counts the calls of each command and measures their duration, cheaply enough to be
+ * always on.
+ *
+ * The clock is read before and after the commands of one read from a socket, which share the time
+ * equally. So commands are measured one by one unless the client pipelines. A command whose reply
+ * comes later is measured by itself.
+ */
+import type { Clock } from '../../../lib/clock.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import type { CommandTimes } from '../session/session.ts'
+
+/** `times` calls of a command took `seconds` each. */
+export type ObserveRespCommand = (command: string, seconds: number, times: number) => void
+
+/** The last bucket has all calls that took more than half an hour. */
+const BUCKETS = 32
+
+export class CommandStats {
+  readonly #clock: Clock
+  readonly #observe: ObserveRespCommand
+  readonly #commands: readonly ResolvedCommand[]
+  readonly #calls: Float64Array
+  /** `#calls` at the last `reset`. */
+  #callsBefore: Float64Array
+  readonly #seconds: Float64Array
+  /** By command, then by duration. */
+  readonly #buckets: Float64Array
+  /** Calls since `begin`, by command. */
+  readonly #pendingCalls: Uint32Array
+  readonly #pendingIds: number[] = []
+  #pendingTotal = 0
+  #measuring = false
+  /** Time of the last `begin`, by `Clock.now`. */
+  startedMs = 0
+  /** Deferred calls that were not reported yet. They share one command, one start and one end. */
+  #deferredCalls = 0
+  #deferredId = 0
+  #deferredStartedMs = 0
+  #deferredEndedMs = 0
+
+  constructor(clock: Clock, commands: readonly ResolvedCommand[], observe: ObserveRespCommand) {
+    this.#clock = clock
+    this.#observe = observe
+    this.#commands = commands
+    this.#calls = new Float64Array(commands.length)
+    this.#callsBefore = new Float64Array(commands.length)
+    this.#seconds = new Float64Array(commands.length)
+    this.#buckets = new Float64Array(commands.length * BUCKETS)
+    this.#pendingCalls = new Uint32Array(commands.length)
+  }
+
+  /**
+   * Starts a measurement. Returns false if one is already running, which then includes the
+   * commands.
+   */
+  begin(): boolean {
+    if (this.#measuring) return false
+    this.#measuring = true
+    this.reportLate()
+    this.startedMs = this.#clock.now()
+    return true
+  }
+
+  /** Counts a call whose reply is written before `end`. */
+  count(id: number): void {
+    this.countMany(id, 1)
+  }
+
+  /** Counts several calls of one command. */
+  countMany(id: number, times: number): void {
+    if (times === 0) return
+    this.#calls[id] = (this.#calls[id] as number) + times
+    const fresh = this.#pendingCalls[id] as number
+    if (fresh === 0) this.#pendingIds.push(id)
+    this.#pendingCalls[id] = fresh + times
+    this.#pendingTotal += times
+  }
+
+  /**
+   * Counts a call whose reply came after its measurement. `startedMs` is the start of that
+   * measurement. Returns its duration in ms. The next `begin` or `reportLate` reports it.
+   */
+  countLate(id: number, startedMs: number): number {
+    this.#calls[id] = (this.#calls[id] as number) + 1
+    const endedMs = this.#clock.turn()
+    if (id !== this.#deferredId || startedMs !== this.#deferredStartedMs || endedMs !== this.#deferredEndedMs) {
+      this.reportLate()
+      this.#deferredId = id
+      this.#deferredStartedMs = startedMs
+      this.#deferredEndedMs = endedMs
+    }
+    this.#deferredCalls++
+    return endedMs - startedMs
+  }
+
+  end(): void {
+    this.#measuring = false
+    if (this.#pendingTotal === 0) return
+    const seconds = (this.#clock.now() - this.startedMs) / 1000 / this.#pendingTotal
+    for (const id of this.#pendingIds) {
+      this.#record(id, seconds, this.#pendingCalls[id] as number)
+      this.#pendingCalls[id] = 0
+    }
+    this.#pendingIds.length = 0
+    this.#pendingTotal = 0
+  }
+
+  /** Reports the durations that `countLate` has collected. */
+  reportLate(): void {
+    if (this.#deferredCalls === 0) return
+    this.#record(this.#deferredId, (this.#deferredEndedMs - this.#deferredStartedMs) / 1000, this.#deferredCalls)
+    this.#deferredCalls = 0
+  }
+
+  #record(id: number, seconds: number, times: number): void {
+    this.#observe((this.#commands[id] as ResolvedCommand).name, seconds, times)
+    this.#seconds[id] = (this.#seconds[id] as number) + seconds * times
+    const us = Math.ceil(seconds * 1e6)
+    const bucket = id * BUCKETS + (us <= 1 ? 0 : Math.min(BUCKETS - 1, 32 - Math.clz32(us - 1)))
+    this.#buckets[bucket] = (this.#buckets[bucket] as number) + times
+  }
+
+  /** Starts `times` from zero. `calls` is not affected. */
+  reset(): void {
+    this.#callsBefore = this.#calls.slice()
+    this.#seconds.fill(0)
+    this.#buckets.fill(0)
+  }
+
+  /**
+   * Commands that were called since the last `reset`. Calls in progress are counted, but their time
+   * is not.
+   */
+  times(): readonly CommandTimes[] {
+    const callsOf = (id: number): number => (this.#calls[id] as number) - (this.#callsBefore[id] as number)
+    return this.#commands
+      .filter(({ id }) => callsOf(id) > 0)
+      .map(({ id, name }) => ({
+        name,
+        calls: callsOf(id),
+        seconds: this.#seconds[id] as number,
+        buckets: [...this.#buckets.subarray(id * BUCKETS, (id + 1) * BUCKETS)],
+      }))
+  }
+
+  /** Calls of all commands since the start. O(commands). */
+  get callsTotal(): number {
+    return this.#calls.reduce((sum, calls) => sum + calls, 0)
+  }
+
+  /** Calls by command name since the start. Commands without calls are absent. */
+  calls(): Record<string, number> {
+    const calls: Record<string, number> = {}
+    for (const { id, name } of this.#commands)
+      if ((this.#calls[id] as number) > 0) calls[name] = this.#calls[id] as number
+    return calls
+  }
+}

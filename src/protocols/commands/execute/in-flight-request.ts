@@ -1,0 +1,106 @@
+/**
+ * InFlightRequest: an operation in progress and its place in the order of replies.
+ *
+ * Requests are reused. A client whose keys are on this member needs one. Requests for keys of other
+ * members come from a pool that all connections share.
+ */
+import { Operation, type Outcome } from '../../../cache/operation.ts'
+import { copyBytes, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import type { CacheError, Done } from '../../../model/errors.ts'
+import { clientKey, PREFIX_BYTES } from '../../../model/stored-key.ts'
+import { Timing } from '../../../model/timing.ts'
+import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
+import { Arguments } from '../arguments.ts'
+import type { ErrorCounter } from '../reply-writer.ts'
+import { BufferedReply } from './buffered-reply.ts'
+
+/** For commands whose reply does not depend on the arguments. */
+export const NO_ARGUMENTS = new Arguments()
+
+/** More idle requests are released after a burst. Each takes one or two KiB. */
+const MAX_IDLE_REQUESTS = 2048
+
+type RequestState = 'idle' | 'running' | 'late' | 'finished'
+
+/** Receives the result of the operation. */
+export interface RequestOwner {
+  readonly errors: ErrorCounter
+  arrived(request: InFlightRequest, result: Outcome | CacheError): void
+}
+
+export class InFlightRequest {
+  operation: Operation = new Operation()
+  readonly done: Done<Outcome>
+  owner: RequestOwner | null = null
+  state: RequestState = 'idle'
+  command: ResolvedCommand | null = null
+  args: Arguments = NO_ARGUMENTS
+  silent = false
+  slot = 0
+  startedMs = 0
+  /** From its owner, while it is running or in the list. */
+  room: Room | null = null
+  /** A reply that waits for earlier ones. */
+  readonly held: BufferedReply
+  isHeld = false
+  next: InFlightRequest | null = null
+  /** The client may keep the reply, which was not written yet. */
+  read: TrackedRead | null = null
+  readonly timing: Timing
+  readonly #key = Buffer.alloc(PREFIX_BYTES + MAX_LOGGED_BYTES)
+  #keyBytes = 0
+
+  constructor(clock: Clock) {
+    this.timing = new Timing(clock)
+    this.held = new BufferedReply({ countError: (text, isOfScript) => this.owner?.errors.countError(text, isOfScript) })
+    this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
+  }
+
+  /** The start of the client's key at the last `keepKey`. */
+  get key(): Buffer {
+    return clientKey(this.#key.subarray(0, this.#keyBytes))
+  }
+
+  /** Copies the start of the key for the slow log, because the input is overwritten. */
+  keepKey(): void {
+    const { key, keyStart, keyEnd } = this.operation
+    this.#keyBytes = Math.min(keyEnd - keyStart, this.#key.length)
+    copyBytes(key, keyStart, keyStart + this.#keyBytes, this.#key, 0)
+  }
+
+  /** Releases the input that the operation refers to. */
+  release(): void {
+    this.operation.key = NO_BYTES
+    this.operation.value = NO_BYTES
+    this.operation.requester = null
+    this.operation.room = null
+    this.args = NO_ARGUMENTS
+  }
+}
+
+export class InFlightRequestPool {
+  readonly #clock: Clock
+  readonly #idle: InFlightRequest[] = []
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  take(owner: RequestOwner): InFlightRequest {
+    const request = this.#idle.pop() ?? new InFlightRequest(this.#clock)
+    request.owner = owner
+    return request
+  }
+
+  /** Returns a request whose operation has finished. */
+  giveBack(request: InFlightRequest): void {
+    request.owner = null
+    request.state = 'idle'
+    request.release()
+    if (this.#idle.length < MAX_IDLE_REQUESTS) this.#idle.push(request)
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Key batch: executes the keys of MGET and MSET like pipelined GET and SET commands, without an
+ * operation for each key.
+ *
+ * MGET stops at the first key that this member cannot serve at once, or after a limited amount of
+ * work. MSET is one atomic unit, so it writes all keys or none. The dispatcher executes the
+ * remaining keys as operations, which also report all errors.
+ */
+import type { Cache, Limits } from '../../../cache/cache.ts'
+import type { BatchResponses } from '../../../cache/execute/batch-runner.ts'
+import { OperationBatch } from '../../../cache/operation.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { type Entry, isCollection } from '../../../model/entry.ts'
+import { BATCH_CAPACITY, MAX_BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
+import type { PlainAccess } from '../table/command.ts'
+import { entryBytes } from '../table/outcome-reply.ts'
+import type { Arguments } from '../arguments.ts'
+import type { Protocol } from '../reply-writer.ts'
+import { BufferedReply } from './buffered-reply.ts'
+
+/** No further batch of MGET starts after this many bytes, and a longer MSET is no batch. */
+const MAX_BYTES = 128 * 1024
+const SLAB_BYTES = 16 * 1024
+
+export class KeyBatch implements BatchResponses {
+  /** The encoded values that `execute` has read. The caller must move them to another writer. */
+  readonly values: BufferedReply = new BufferedReply(null, SLAB_BYTES)
+  /** What these values count against the limit for a reply. */
+  heldBytes = 0
+  readonly #batch = new OperationBatch(MAX_BATCH_CAPACITY)
+
+  constructor() {
+    this.#batch.anyType = true
+  }
+
+  /** Returns the number of executed keys, from the first one on. */
+  execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol, maxStaleMs: number): number {
+    this.heldBytes = 0
+    const step = access === 'set' ? 2 : 1
+    const keys = (args.count - 1) / step
+    if (!Number.isInteger(keys) || keys > MAX_BATCH_CAPACITY || !isWithinLimits(args, step, cache.limits)) return 0
+    if (access === 'set' && args.end(args.count - 1) - args.start(1) > MAX_BYTES) return 0
+    this.values.open(protocol)
+    const batch = this.#batch
+    batch.buffer = args.buffer
+    batch.maxStaleMs = maxStaleMs
+    batch.isUnit = access === 'set'
+    let executed = 0
+    while (executed < keys && this.heldBytes < MAX_BYTES) {
+      batch.count = batch.isUnit ? keys : Math.min(keys - executed, BATCH_CAPACITY)
+      for (let i = 0, at = 1 + executed * step; i < batch.count; i++, at += step) {
+        batch.keyStart[i] = args.start(at)
+        batch.keyEnd[i] = args.end(at)
+        batch.valueStart[i] = step === 1 ? NO_VALUE : args.start(at + 1)
+        batch.valueEnd[i] = step === 1 ? NO_VALUE : args.end(at + 1)
+      }
+      const count = cache.executeBatch(batch, this, noOperations)
+      executed += count
+      if (count < batch.count) break
+    }
+    batch.buffer = NO_BYTES
+    return executed
+  }
+
+  /** Moves `values` to a reply that stays valid during later commands. */
+  takeValues(): BufferedReply {
+    const values = new BufferedReply()
+    this.values.moveTo(values.reply)
+    return values
+  }
+
+  bulk(bytes: Buffer, start: number, end: number, entry: Entry): void {
+    this.heldBytes += entryBytes(entry)
+    if (isCollection(entry.kind)) this.values.reply.nil()
+    else this.values.reply.bulk(bytes, start, end)
+  }
+
+  nil(): void {
+    this.heldBytes += entryBytes(null)
+    this.values.reply.nil()
+  }
+
+  ok(): void {}
+}
+
+function isWithinLimits(args: Arguments, step: number, { maxKeyBytes, maxValueBytes }: Limits): boolean {
+  for (let at = 1; at < args.count; at += step) {
+    const keyBytes = args.length(at)
+    if (keyBytes === 0 || keyBytes > maxKeyBytes || (step === 2 && args.length(at + 1) > maxValueBytes)) return false
+  }
+  return true
+}
+
+function noOperations(): void {}

@@ -1,0 +1,112 @@
+/**
+ * Long commands: DEL, MSET, MGET and the like with very many keys. An operation takes far more
+ * memory than its key, so such a command is divided into parts. Only one part has operations at a
+ * time, and the replies of the parts are joined.
+ *
+ * The command stays as atomic as a short one. A unit runs all its parts without a pause (see
+ * `executeCommand`), and the keys of one slot are never divided among units.
+ */
+import type { Limits } from '../../../cache/cache.ts'
+import { slotIn } from '../../../model/slot.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import { Arguments } from '../arguments.ts'
+import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+
+/** Higher: more memory for a command. Lower: more round trips. */
+export const PART_KEYS = 4096
+
+const COLON = 0x3a
+const STAR = 0x2a
+const DASH = 0x2d
+
+/** Whether a command is executed in parts. One that is a transaction cannot be divided. */
+export function isLong({ action, row }: ResolvedCommand, args: Arguments): boolean {
+  return action.kind === 'many' && !action.atomic && args.count - 1 > PART_KEYS * row.keys[2]
+}
+
+export class LongCommand {
+  readonly keys: number
+  readonly #args: Arguments
+  /** The number of arguments for each key. */
+  readonly #step: number
+  /** What the replies so far add up to. */
+  #sum = 0
+  readonly #replies: Buffer[] = []
+  replyBytes = 0
+
+  /** Throws `ReplyError` for arguments that a part would refuse, so that no part is executed. */
+  constructor({ name, row }: ResolvedCommand, args: Arguments, { maxKeyBytes, maxValueBytes }: Limits) {
+    const step = row.keys[2]
+    this.keys = (args.count - 1) / step
+    if (!Number.isInteger(this.keys)) throw new ReplyError(wrongNumberOfArguments(name))
+    for (let at = 1; at < args.count; at++) {
+      const isKey = (at - 1) % step === 0
+      const limit = isKey ? maxKeyBytes : maxValueBytes
+      if (args.length(at) > limit)
+        throw new ReplyError(
+          `ERR a ${isKey ? 'key' : 'value'} has ${args.length(at)} bytes, over the limit of ${limit}`,
+        )
+    }
+    this.#args = args
+    this.#step = step
+  }
+
+  /** Parts in the order of the keys. */
+  *inOrder(): Generator<Arguments> {
+    for (let from = 0; from < this.keys; from += PART_KEYS)
+      yield this.#part(Array.from({ length: Math.min(PART_KEYS, this.keys - from) }, (_, i) => from + i))
+  }
+
+  /** Parts of whole slots. One with more than `PART_KEYS` keys has a single slot. */
+  *bySlot(database: number): Generator<Arguments> {
+    const args = this.#args
+    const slots = new Map<number, number[]>()
+    for (let key = 0, at = 1; key < this.keys; key++, at += this.#step) {
+      const slot = slotIn(database, args.buffer, args.start(at), args.end(at))
+      const keys = slots.get(slot)
+      if (keys === undefined) slots.set(slot, [key])
+      else keys.push(key)
+    }
+    let part: number[] = []
+    for (const keys of slots.values()) {
+      if (part.length > 0 && part.length + keys.length > PART_KEYS) {
+        yield this.#part(part)
+        part = []
+      }
+      for (const key of keys) part.push(key)
+    }
+    yield this.#part(part)
+  }
+
+  /** Keeps the reply of the next part. Returns false for an error, which is the reply of all. */
+  add(reply: Buffer): boolean {
+    if (reply[0] === COLON) this.#sum += Number.parseInt(reply.toString('latin1', 1), 10)
+    if (reply[0] === DASH) this.#replies.length = 0
+    this.#replies.push(reply)
+    this.replyBytes += reply.length
+    return reply[0] !== DASH
+  }
+
+  /** Writes the sum of numbers, the items of arrays, or else the first reply. */
+  writeReply(reply: ReplyWriter): void {
+    const first = this.#replies[0] as Buffer
+    if (first[0] === COLON) reply.integer(this.#sum)
+    else if (first[0] !== STAR) reply.encoded(first, false)
+    else {
+      reply.array(this.keys)
+      for (const part of this.#replies) reply.raw(part, part.indexOf('\n') + 1)
+    }
+  }
+
+  #part(keys: readonly number[]): Arguments {
+    const args = this.#args
+    const part = new Arguments()
+    part.reset(args.buffer)
+    part.add(args.start(0), args.end(0))
+    for (const key of keys)
+      for (let at = 1 + key * this.#step, left = this.#step; left > 0; at++, left--)
+        part.add(args.start(at), args.end(at))
+    return part
+  }
+}

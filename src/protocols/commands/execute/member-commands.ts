@@ -1,0 +1,75 @@
+/**
+ * Member commands: commands about connections and settings, which each member keeps for itself. On
+ * the standalone port, every member executes its part, and the reply combines the results. So
+ * CLIENT LIST finds the workers of a queue, whichever members they use. On the cluster port, such a
+ * command covers one member, as in Redis Cluster.
+ */
+import type { Cluster, MemberCall } from '../../../cache/cache.ts'
+import { block, list, rest, u32 } from '../../../lib/layout.ts'
+import { CallKind } from '../../../model/call-kind.ts'
+import { type Done, mapDone } from '../../../model/errors.ts'
+import { replyWithResult } from '../table/builders.ts'
+import type { Call, MemberPart, SessionCommand } from '../table/command.ts'
+import { type CommandTable, resolveCommand } from '../table/command-table.ts'
+import type { RespServerState } from '../session/session.ts'
+import { argumentsOf } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+
+/** The words of a command that the caller has checked, and the result of its part. */
+const PART: MemberCall<readonly Buffer[], Buffer> = {
+  kind: CallKind.CommandPart,
+  request: list(u32, block),
+  response: rest,
+}
+
+/** The other members that a command of this client covers. */
+export function membersFor({ session, cache }: Call): readonly string[] {
+  return session.server.cluster ? [] : cache.cluster.others
+}
+
+/** An action that runs `part` here and at the other members. `write` gets all results. */
+export function onAllMembers(
+  part: MemberPart,
+  write: (reply: ReplyWriter, results: readonly string[], call: Call) => void,
+): SessionCommand {
+  const run = (call: Call): void => {
+    const own = part(call.args, call.session.server, call.session)
+    replyWithResult<string[]>(
+      call,
+      (done) =>
+        askOthers(
+          call,
+          mapDone(done, (others) => [own, ...others]),
+        ),
+      (reply, results) => write(reply, results, call),
+    )
+  }
+  return { kind: 'direct', run, part }
+}
+
+/**
+ * Runs the part of the command at the other members. It may run twice. `TRY_AGAIN` if one of them
+ * is silent: the others have executed their parts then.
+ */
+export function askOthers(call: Call, done: Done<string[]>): void {
+  const { args, cache, session } = call
+  const words = Array.from({ length: args.count }, (_, i) => args.copy(i))
+  const answered = mapDone(done, (results: readonly Buffer[]) => results.map(String))
+  cache.cluster.ask(membersFor(call), PART, words, session.barrier.around(answered))
+}
+
+/** Executes the parts that other members ask for. A command that is invalid here has no effect. */
+export function serveParts(cluster: Pick<Cluster, 'answer'>, table: CommandTable, server: RespServerState): void {
+  const resultOf = (words: readonly Buffer[]): string => {
+    const args = argumentsOf(words)
+    try {
+      const { action } = resolveCommand(table.find(args), args)
+      return (action.kind === 'direct' && action.part?.(args, server, null)) || ''
+    } catch (error) {
+      if (error instanceof ReplyError) return ''
+      throw error
+    }
+  }
+  cluster.answer(PART, (words, respond) => respond(Buffer.from(resultOf(words))))
+}

@@ -1,0 +1,355 @@
+/**
+ * Pipeline: executes the commands of one client that consist of one operation, and keeps the order
+ * of their replies.
+ *
+ * For a key of this member, the reply is written to the client's buffer within the call, without an
+ * allocation. A request to another member is appended to a list, and later replies wait behind it.
+ * If an operation on the same slot is in progress, the next one starts only if the cache keeps
+ * their order. While the memory of all clients is used up, one operation runs at a time.
+ */
+import type { Cache } from '../../../cache/cache.ts'
+import {
+  AckMode,
+  Flag,
+  IS_OPERATION,
+  Op,
+  type Operation,
+  type Outcome,
+  operationRow,
+} from '../../../cache/operation.ts'
+import type { Logger } from '../../../lib/logger.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { NO_VALUE } from '../../../model/request-batch.ts'
+import { clientKey } from '../../../model/stored-key.ts'
+import type { ClientAccount } from '../../connections/client-memory.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import type { OneOperation } from '../table/command.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { errorText, writeCacheError } from '../table/outcome-reply.ts'
+import type { CommandTrace } from '../session/command-trace.ts'
+import type { Session } from '../session/session.ts'
+import { Arguments } from '../arguments.ts'
+import type { ErrorCounter, ReplyWriter } from '../reply-writer.ts'
+import type { CommandBatch } from './command-batch.ts'
+import type { CommandStats } from './command-stats.ts'
+import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
+
+/** Limit for operations of one client that are in progress at the same time. */
+const MAX_IN_FLIGHT_OPERATIONS = 128
+const SLOT_MASK = 0xff
+
+/** The part of the connection that executes commands. */
+export interface Output {
+  /**
+   * Writer for the next reply in order. It is flushed at the end of this event-loop turn at the
+   * latest.
+   */
+  reply(): ReplyWriter
+  /** Source of the arguments. To keep them, call `own` and replace `args` by another object. */
+  readonly source: { args: Arguments; own(): void }
+  readonly account: ClientAccount
+  /** For the command in progress, other than a single operation. */
+  readonly room: Room
+  /** The reply was written with `reply`, so it no longer needs its room. */
+  replied(room: Room): void
+  /** Retries a command that had to wait. */
+  proceed(): void
+}
+
+export interface PipelineContext {
+  readonly cache: Cache
+  readonly commandStats: CommandStats
+  readonly logger: Logger
+  readonly requestPool: InFlightRequestPool
+  /** Discards replies that the client does not want. */
+  readonly nowhere: ReplyWriter
+}
+
+export class Pipeline implements RequestOwner {
+  readonly #session: Session
+  readonly #output: Output
+  readonly #context: PipelineContext
+  readonly #commandStats: CommandStats
+  readonly #trace: CommandTrace
+  /** For the next command. */
+  #spare: InFlightRequest | null = null
+  #head: InFlightRequest | null = null
+  #tail: InFlightRequest | null = null
+  #inFlight = 0
+  /**
+   * Number of operations in progress by the low bits of their slot. The list is searched only if
+   * the number is not 0.
+   */
+  #slotCounts: Uint8Array | null = null
+  /** Unused rooms. */
+  readonly #rooms: Room[] = []
+  #closed = false
+
+  constructor(session: Session, output: Output, context: PipelineContext) {
+    this.#session = session
+    this.#output = output
+    this.#context = context
+    this.#commandStats = context.commandStats
+    this.#trace = session.server.trace
+  }
+
+  get errors(): ErrorCounter {
+    return this.#session
+  }
+
+  /** The selected database. */
+  get #cache(): Cache {
+    return this.#session.cache
+  }
+
+  /** No operation is in progress. */
+  get idle(): boolean {
+    return this.#head === null
+  }
+
+  /** Bytes of the last reply if it waits for earlier ones, else 0. */
+  get lastBytes(): number {
+    return this.#tail?.isHeld === true ? this.#tail.held.bytes : 0
+  }
+
+  /** Releases the input that was executed last. */
+  release(): void {
+    this.#spare?.release()
+  }
+
+  /** Discards all further replies. */
+  close(): void {
+    this.#closed = true
+  }
+
+  /**
+   * Starts a command that consists of one operation. Returns false if the command has to wait; it
+   * then had no effect.
+   */
+  begin(command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
+    const request = this.#spare ?? this.#context.requestPool.take(this)
+    this.#spare = request
+    const { operation } = request
+    try {
+      ;(command.action as OneOperation).prepare(args, operation)
+    } catch (error) {
+      if (this.#head !== null) return false
+      this.#commandStats.count(command.id)
+      this.#session.answering = command
+      writeCacheError(silent ? this.#context.nowhere : this.#output.reply(), error, this.#context.logger)
+      return true
+    }
+    return this.#start(request, command, args, silent)
+  }
+
+  /** Same as `begin` for request `i` of a batch. */
+  beginAt(batch: CommandBatch, i: number): boolean {
+    const request = this.#spare ?? this.#context.requestPool.take(this)
+    this.#spare = request
+    const { buffer, keyStart, keyEnd, valueStart, valueEnd } = batch
+    const valueAt = valueStart[i] as number
+    if (valueAt === IS_OPERATION) {
+      request.operation = batch.exchange(i, request.operation)
+    } else {
+      const operation = request.operation.reset(valueAt === NO_VALUE ? Op.Get : Op.Set)
+      operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
+      if (valueAt !== NO_VALUE) operation.setValue(buffer, valueAt, valueEnd[i] as number)
+    }
+    return this.#start(request, batch.commandOf(i), NO_ARGUMENTS, false)
+  }
+
+  /** Starts the prepared operation. */
+  #start(request: InFlightRequest, command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
+    const { operation } = request
+    // `keepsOrder` depends on the acknowledgement that this sets.
+    adaptTo(this.#session, operation, command.writes, this.#cache)
+    if (this.#head !== null && !this.#mayBegin(request)) return false
+    const room = this.#rooms.pop() ?? this.#output.account.newRoom()
+    room.isBehind = this.#head !== null
+    request.room = operation.room = room
+    request.state = 'running'
+    request.command = command
+    request.args = args
+    request.silent = silent
+    const { tracking } = this.#session
+    if (tracking !== null) {
+      request.read = tracking.begin()
+      rememberKeys(this.#session, command, args)
+    }
+    // An operation on a collection can take long without waiting.
+    const isTimed = this.#trace.every || operation.code === Op.ReadCollection || operation.code === Op.WriteCollection
+    const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
+    operation.timing = timing
+    this.#cache.execute(operation, request.done)
+    if (isFinished(request)) {
+      if (isTimed && timing.update().durationMs >= this.#trace.thresholdMs) {
+        this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
+      }
+      this.#commandStats.count(command.id)
+      // The reply waits for earlier ones.
+      if (request.isHeld) {
+        this.#chain(request)
+        if (request === this.#head) this.#advance()
+      } else this.#replied(request)
+      return true
+    }
+    request.state = 'late'
+    request.keepKey()
+    // Otherwise `#mayBegin` has set the slot.
+    if (this.#head === null) request.slot = operation.slotIn(this.#cache.database)
+    request.startedMs = this.#commandStats.startedMs
+    this.#countSlot(request.slot, 1)
+    this.#inFlight++
+    this.#chain(request)
+    if ((command.action as OneOperation).needsArguments?.(args)) {
+      // The parser reuses its own object for the next command.
+      this.#output.source.own()
+      this.#output.source.args = new Arguments()
+    } else {
+      request.release()
+    }
+    return true
+  }
+
+  #mayBegin(next: InFlightRequest): boolean {
+    const { operation } = next
+    if (!this.#output.account.hasRoom || this.#head?.room?.isWaiting === true) return false
+    // An operation on two keys runs alone, because only the slots of first keys are counted.
+    if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
+      return false
+    const slot = operation.slotIn(this.#cache.database)
+    next.slot = slot
+    if (this.#slotCounts === null || this.#slotCounts[slot & SLOT_MASK] === 0) return true
+    const latest = this.#latestOn(slot)
+    if (latest === null) return true
+    operation.batch = latest.operation.batch
+    return this.#cache.keepsOrder(operation)
+  }
+
+  /** Returns the latest operation in progress on the slot. */
+  #latestOn(slot: number): InFlightRequest | null {
+    const tail = this.#tail
+    if (tail?.state === 'late' && tail.slot === slot) return tail
+    let latest: InFlightRequest | null = null
+    for (let request = this.#head; request !== null; request = request.next)
+      if (request.state === 'late' && request.slot === slot) latest = request
+    return latest
+  }
+
+  #countSlot(slot: number, by: 1 | -1): void {
+    this.#slotCounts ??= new Uint8Array(SLOT_MASK + 1)
+    const at = slot & SLOT_MASK
+    this.#slotCounts[at] = (this.#slotCounts[at] as number) + by
+  }
+
+  #chain(request: InFlightRequest): void {
+    this.#spare = null
+    request.next = null
+    if (this.#tail === null) this.#head = request
+    else this.#tail.next = request
+    this.#tail = request
+  }
+
+  arrived(request: InFlightRequest, result: Outcome | CacheError): void {
+    try {
+      this.#deliver(request, result)
+    } catch (error) {
+      this.#session.barrier.fail(error)
+    }
+  }
+
+  #deliver(request: InFlightRequest, result: Outcome | CacheError): void {
+    const late = request.state === 'late'
+    request.state = 'finished'
+    if (this.#closed) return
+    if (late) {
+      this.#inFlight--
+      this.#countSlot(request.slot, -1)
+      const command = request.command as ResolvedCommand
+      const durationMs = this.#commandStats.countLate(command.id, request.startedMs)
+      if (durationMs >= this.#trace.thresholdMs) {
+        this.#trace.finished(this.#session, command, request.args, request.key, request.timing.update())
+      }
+    }
+    if (late ? request === this.#head : this.#head === null) {
+      this.#writeReply(request, request.silent ? this.#context.nowhere : this.#output.reply(), result)
+    } else {
+      const held = request.held.open(this.#session.protocol)
+      this.#writeReply(request, request.silent ? this.#context.nowhere : held.reply, result)
+      request.isHeld = true
+      request.room?.collected(held.bytes)
+    }
+    if (!late) return
+    if (request === this.#head) this.#advance()
+    this.#output.proceed()
+  }
+
+  #writeReply(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
+    this.#session.answering = request.command
+    if (result instanceof CacheError) {
+      reply.error(errorText(result, request.operation.code))
+      return
+    }
+    const action = (request.command as ResolvedCommand).action as OneOperation
+    action.writeReply(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
+  }
+
+  /** The reply of the request was written. */
+  #replied(request: InFlightRequest): void {
+    const room = request.room as Room
+    request.room = null
+    this.#output.replied(room)
+    this.#rooms.push(room)
+    if (request.read !== null) this.#session.tracking?.end(request.read)
+    request.read = null
+  }
+
+  /** Sends the first replies of the list, up to the first operation that is still in progress. */
+  #advance(): void {
+    let request = this.#head
+    while (request !== null && request.state === 'finished') {
+      if (request.isHeld) {
+        request.held.moveTo(this.#output.reply())
+        request.isHeld = false
+      }
+      this.#replied(request)
+      this.#head = request.next
+      request.next = null
+      if (this.#spare === null) this.#spare = request
+      else this.#context.requestPool.giveBack(request)
+      request = this.#head
+    }
+    if (request === null) this.#tail = null
+    else (request.room as Room).isBehind = false
+  }
+}
+
+/** Remembers the keys that a command reads, if the client tracks them. */
+export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedCommand, args: Arguments): void {
+  if (tracking === null || !reads) return
+  for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) tracking.remember(args.text(i, 'latin1'))
+}
+
+/** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
+export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
+  operation.timing = session.timing
+  operation.setRoom(session.control.room)
+  if (session.noTouch && operation.code === Op.Get) operation.flags |= Flag.NoTouch
+  if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
+  if (session.tracking !== null) operation.origin = session.tracking.origin
+  if (!writes) operation.maxStaleMs = session.readStaleMs
+  if (!writes) return
+  operation.requester = session
+  session.writes(cache)
+  session.writtenSlots?.add(operation.slotIn(cache.database))
+}
+
+function hasTwoKeys({ operation }: InFlightRequest): boolean {
+  return operationRow(operation.code)?.twoKeys === true
+}
+
+/** A function, because TypeScript does not know that a call can change the state. */
+function isFinished(request: InFlightRequest): boolean {
+  return request.state === 'finished'
+}

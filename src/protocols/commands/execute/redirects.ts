@@ -1,0 +1,82 @@
+/**
+ * ClusterRedirects: decides which commands of cluster clients are redirected to another member.
+ *
+ * A cluster client keeps a map of the slots and connects to the owner of each key. If its map is
+ * outdated, the reply is MOVED, as in the Redis Cluster specification. While a slot is transferred
+ * to a new owner that has not confirmed it yet, the reply is ASK: the new owner executes a command
+ * after ASKING, or queues it until it owns the slot. If the owner of a slot is unknown, the command
+ * waits here, as it does for a standalone client.
+ */
+import type { Topology } from '../../../cache/cache.ts'
+import { slotIn, slotOfClientKey } from '../../../model/slot.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { CROSS_SLOT } from '../table/outcome-reply.ts'
+import type { Session } from '../session/session.ts'
+import type { Arguments } from '../arguments.ts'
+
+export class ClusterRedirects {
+  readonly #topology: Topology
+  #redirectsTotal = 0
+
+  constructor(topology: Topology) {
+    this.#topology = topology
+  }
+
+  get redirectsTotal(): number {
+    return this.#redirectsTotal
+  }
+
+  /**
+   * Whether this member can execute the command without a redirect. Costs one lookup for a key of
+   * this member.
+   */
+  isHere(command: ResolvedCommand, args: Arguments): boolean {
+    const slot = slotOfKeys(command, args)
+    return slot === NO_KEYS || (slot >= 0 && this.#topology.ownerFor(slot) === 'here')
+  }
+
+  /**
+   * Returns the error reply that redirects the client or refuses keys in several slots, or `null`
+   * if this member executes the command.
+   */
+  redirectFor(command: ResolvedCommand, args: Arguments, session: Session): string | null {
+    const slot = slotOfKeys(command, args)
+    if (slot === NO_KEYS) return null
+    if (slot === SEVERAL_SLOTS) return CROSS_SLOT
+    const owner = this.#topology.ownerFor(slot)
+    if (owner === 'here' || session.asking) return null
+    if (owner === null) {
+      const target = this.#topology.migrationTarget(slot)
+      return target === null ? null : this.#sendTo(target, 'ASK', command, args)
+    }
+    // The client accepts reads from replicas. If the copy of this member is too old, the cache
+    // forwards the request to the primary.
+    if (session.readStaleMs > 0 && !command.writes && this.#topology.hasCopy(slot)) return null
+    return this.#sendTo(owner, 'MOVED', command, args)
+  }
+
+  /** Returns `null` if the member has no known cluster port. */
+  #sendTo(name: string, word: 'MOVED' | 'ASK', { row }: ResolvedCommand, args: Arguments): string | null {
+    const member = this.#topology.member(name)
+    if (member === undefined || member.ports.cluster === 0) return null
+    this.#redirectsTotal++
+    // The client updates the slot that it has computed, also if the database is not sharded.
+    const first = keyAfter(row, args, 0)
+    const slot = slotOfClientKey(args.buffer, args.start(first), args.end(first))
+    return `${word} ${slot} ${member.host}:${member.ports.cluster}`
+  }
+}
+
+const NO_KEYS = -1
+const SEVERAL_SLOTS = -2
+
+function slotOfKeys(command: ResolvedCommand, args: Arguments): number {
+  let slot = NO_KEYS
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
+    const own = slotIn(0, args.buffer, args.start(i), args.end(i))
+    if (slot !== NO_KEYS && own !== slot) return SEVERAL_SLOTS
+    slot = own
+  }
+  return slot
+}

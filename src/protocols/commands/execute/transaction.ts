@@ -1,0 +1,423 @@
+/**
+ * Transaction: what MULTI has queued, and how EXEC executes it.
+ *
+ * The commands on keys and the scripts with keys are one unit, with the watched keys as
+ * requirements in front: nothing comes in between. In a cluster, a unit with keys of several slots
+ * is executed slot by slot if no key is watched and no command needs two slots. Errors of one slot
+ * take the place of its replies.
+ *
+ * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
+ * their reply is due, so after the unit. Only the few that `divides` names end a unit.
+ *
+ * No reply is dropped. A command whose reply would be over the limit for all replies fails instead,
+ * and changes nothing.
+ */
+import type { Cache } from '../../../cache/cache.ts'
+import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
+import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { garbage } from '../../../lib/garbage.ts'
+import { TimeSlice } from '../../../lib/time-slice.ts'
+import type { Entry } from '../../../model/entry.ts'
+import { CacheError, ERRORS } from '../../../model/errors.ts'
+import { isSharded, slotOf } from '../../../model/slot.ts'
+import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
+import type { SavedOutcome, SessionCommand } from '../table/command.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { CROSS_SLOT, errorText, NO_ROOM_FOR_REPLY, outcomeBytes } from '../table/outcome-reply.ts'
+import type { Session, Watch } from '../session/session.ts'
+import type { Arguments } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+import { type AtomicCommands, requirement, storedKeysOf, type UnitCommand } from './atomic-commands.ts'
+import { BufferedReply } from './buffered-reply.ts'
+
+export interface Queued {
+  readonly command: ResolvedCommand
+  /** With bytes of its own. */
+  readonly args: Arguments
+}
+
+/** Runs a command that is no operation; `done` may be called at once. */
+export type RunDirect = (queued: Queued, reply: ReplyWriter, done: () => void) => void
+
+/** A command of a unit, and its position in the queue. */
+interface Member extends UnitCommand {
+  readonly index: number
+}
+
+/**
+ * A command of a unit and where its operations are in the transaction; `refused` when there are
+ * none because it makes no sense.
+ */
+interface Part {
+  readonly member: Member
+  readonly from: number
+  readonly to: number
+  readonly refused: string | null
+  /** The command is atomic and has keys of several slots. */
+  readonly spansSlots: boolean
+}
+
+/** The commands that were collected for the next unit, and the database after the last one. */
+interface Unit {
+  readonly members: Member[]
+  database: number
+}
+
+/** Ends a step. False: the reply of EXEC is complete. */
+type Next = (goOn: boolean) => void
+
+export interface TransactionOptions {
+  readonly queue: readonly Queued[]
+  readonly watches: readonly Watch[]
+  /** Its cache changes with SELECT. */
+  readonly session: Session
+  readonly clock: Clock
+  /** Gets all of EXEC's reply before `done` is called. */
+  readonly reply: ReplyWriter
+  /**
+   * Keys of several slots are executed slot by slot. False where clients follow the rules of Redis
+   * Cluster.
+   */
+  readonly severalSlots: boolean
+  /** Gives an operation what the client has said about all of its. */
+  readonly adapt: (operation: Operation) => void
+  /** Counts a call of a script, or of a command that is no operation. */
+  readonly count: (command: ResolvedCommand) => void
+  readonly runDirect: RunDirect
+  readonly atomic: AtomicCommands
+  readonly done: () => void
+  /** No further command is executed when the replies have this size. */
+  readonly maxReplyBytes: number
+  /** The queue is that of EXEC, not a command of a script. */
+  readonly isExec: boolean
+  /** The client is no more: nobody waits for an end. */
+  readonly gone: () => boolean
+}
+
+/** Commands without keys on which the following commands depend. */
+const PREPARING: ReadonlySet<string> = new Set(['auth', 'hello', 'client|ack', 'script|load', 'debug'])
+
+export class TransactionRun {
+  readonly #options: TransactionOptions
+  readonly #queue: readonly Queued[]
+  readonly #reply: ReplyWriter
+  readonly #turn: TimeSlice
+  /** The next command to answer, and the end of those that were collected for units. */
+  #at = 0
+  #end = 0
+  /** `null` while replies are written. */
+  #unit: Unit | null
+  /** The first unit has been executed, and the reply of EXEC has begun. */
+  #begun = false
+  /** By position in the queue: writes the reply of a command of a unit. */
+  readonly #replies = new Map<number, () => void>()
+  /** Bytes of values that are, or will be, in the reply. */
+  #held = 0
+
+  constructor(options: TransactionOptions) {
+    this.#options = options
+    this.#queue = options.queue
+    this.#reply = options.reply
+    this.#unit = { members: [], database: options.session.database }
+    this.#turn = new TimeSlice(options.clock)
+  }
+
+  get #cache(): Cache {
+    return this.#options.session.cache
+  }
+
+  /** Continues while results come at once. Uses a loop, because a queue may be long. */
+  run(): void {
+    this.#turn.begin()
+    for (;;) {
+      if (this.#options.gone()) return
+      if (this.#turn.overNow()) {
+        this.#options.clock.soon(() => this.run())
+        return
+      }
+      let looping = true
+      let ready = false
+      const next = (goOn: boolean): void => {
+        if (!goOn) this.#options.done()
+        else if (looping) ready = true
+        else this.run()
+      }
+      if (this.#begun && this.#at === this.#queue.length) {
+        this.#options.done()
+        return
+      }
+      this.#step(next)
+      looping = false
+      if (!ready) return
+    }
+  }
+
+  #step(next: Next): void {
+    if (this.#unit !== null) {
+      this.#collect(this.#unit, next)
+      return
+    }
+    const queued = this.#queue[this.#at] as Queued
+    if (this.#at === this.#end && !divides(queued, this.#options.session.database)) {
+      this.#unit = { members: [], database: this.#options.session.database }
+      next(true)
+      return
+    }
+    const writeReply = this.#replies.get(this.#at)
+    this.#replies.delete(this.#at++)
+    this.#end = Math.max(this.#end, this.#at)
+    if (this.#options.isExec) this.#options.session.answering = queued.command
+    if (writeReply === undefined) this.#direct(queued, next)
+    else {
+      writeReply()
+      next(true)
+    }
+  }
+
+  /** Adds commands to the unit, and executes it when it is complete. A script ends the step. */
+  #collect(unit: Unit, next: Next): void {
+    for (
+      let queued = this.#queue[this.#end];
+      queued !== undefined && !divides(queued, unit.database);
+      queued = this.#queue[this.#end]
+    ) {
+      const { command, args } = queued
+      const { action } = command
+      const member = { command, args, database: unit.database, index: this.#end++ }
+      if (isOnKeys(command)) unit.members.push(member)
+      else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
+      else if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined) {
+        this.#addScript(unit, member, action.script ?? asScript(command), next)
+        return
+      }
+    }
+    this.#unit = null
+    const { members } = unit
+    const watches = this.#begun ? [] : this.#options.watches
+    if (members.some(({ command, script }) => script !== undefined || command.action.kind === 'atomic'))
+      this.#executeAtomically(members, watches, next)
+    else this.#transact(members, watches, next)
+  }
+
+  #select(unit: Unit, databaseOf: NonNullable<SessionCommand['database']>, args: Arguments): void {
+    try {
+      unit.database = databaseOf(args, this.#options.session)
+    } catch (error) {
+      // The command fails again when its reply is due.
+      if (!(error instanceof ReplyError)) throw error
+    }
+  }
+
+  #addScript(unit: Unit, member: Member, callOf: NonNullable<SessionCommand['script']>, next: Next): void {
+    const { session, count } = this.#options
+    count(member.command)
+    try {
+      session.server.scripts.prepare(callOf(member.args, session), (script) => {
+        if (typeof script === 'string') this.#replies.set(member.index, () => this.#reply.error(script))
+        else unit.members.push({ ...member, script })
+        next(true)
+      })
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error
+      this.#replies.set(member.index, () => this.#reply.error(error.message, error.encoding))
+      next(true)
+    }
+  }
+
+  /** A unit has been executed, so its replies are next. */
+  #executed(next: Next): void {
+    if (!this.#begun) this.#reply.array(this.#queue.length)
+    this.#begun = true
+    next(true)
+  }
+
+  /** Executes commands of which one depends on the results of its operations. */
+  #executeAtomically(members: readonly Member[], watches: readonly Watch[], next: Next): void {
+    const { session, clock, atomic } = this.#options
+    const reply = this.#reply
+    const groups = watches.length > 0 || this.#cache.cluster.alone ? [members] : bySlot(members)
+    let isAborted = false
+    const begin = (group: number, onFinish: () => void): boolean => {
+      const commands = groups[group] as readonly Member[]
+      atomic.run({ session, protocol: reply.protocol, commands, watches }, (error, replies) => {
+        isAborted = replies === null && !this.#begun && groups.length === 1
+        if (isAborted && error === null) reply.nilArray()
+        else if (isAborted && error !== null) reply.error(errorText(error, Op.Get))
+        for (const [i, member] of commands.entries()) this.#keepReply(member, error, replies?.[i] ?? NO_BYTES)
+        onFinish()
+      })
+      return true
+    }
+    beginEach(clock, groups.length, begin, () => (isAborted ? next(false) : this.#executed(next)))
+  }
+
+  #keepReply({ index, script }: Member, error: CacheError | null, bytes: Buffer): void {
+    const reply = this.#reply
+    if (error !== null) this.#replies.set(index, () => reply.error(errorText(error, Op.Get)))
+    else {
+      this.#hold(bytes.length)
+      this.#replies.set(index, () => reply.encoded(bytes, script !== undefined))
+    }
+  }
+
+  #hold(bytes: number): void {
+    this.#held += bytes
+    if (this.#held > SMALL_RESULT_BYTES) this.#options.session.control.room?.collected(this.#held)
+  }
+
+  #direct(queued: Queued, next: Next): void {
+    if (this.#held > this.#options.maxReplyBytes) {
+      this.#reply.error(NO_ROOM_FOR_REPLY)
+      next(true)
+      return
+    }
+    this.#options.count(queued.command)
+    const part = new BufferedReply(this.#reply.errors).open(this.#reply.protocol)
+    this.#options.runDirect(queued, part.reply, () => {
+      this.#reply.protocol = part.reply.protocol
+      this.#hold(part.bytes)
+      part.moveTo(this.#reply)
+      next(true)
+    })
+  }
+
+  /** Executes commands whose operations are known in advance. */
+  #transact(members: readonly Member[], watches: readonly Watch[], next: Next): void {
+    const first = !this.#begun
+    const operations = watches.map(requirement)
+    const required = operations.length
+    const parts = members.map((member) => prepare(member, operations, this.#options.session))
+    for (let i = required; i < operations.length; i++) this.#options.adapt(operations[i] as Operation)
+    for (let i = 0; i < required; i++) (operations[i] as Operation).skipCount = operations.length - i - 1
+    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    const save = (index: number, outcome: Outcome): void => {
+      outcomes[index] = copyOutcome(outcome)
+      this.#hold(outcomeBytes(outcome))
+    }
+    const finish = (errors: readonly (CacheError | null)[]): void => {
+      if (first && outcomes.slice(0, required).some((outcome) => outcome?.requirementMet === false)) {
+        this.#reply.nilArray()
+        next(false)
+        return
+      }
+      for (const part of parts)
+        this.#replies.set(part.member.index, () => this.#writeReply(part, operations, outcomes, errors))
+      this.#executed(next)
+    }
+    const executed = (error: CacheError | null): void => {
+      if (first && error !== null) {
+        const text = errorText(error, operations[required]?.code ?? Op.Get)
+        const isDiscarded = this.#options.isExec && error.code === 'OUT_OF_MEMORY'
+        this.#reply.error(isDiscarded ? `EXECABORT Transaction discarded because of: ${text}` : text)
+        next(false)
+      } else {
+        finish(new Array(operations.length).fill(error))
+      }
+    }
+    const { barrier } = this.#options.session
+    const oneSlot = operations.length === 0 || this.#cache.cluster.alone || isOnOneSlot(operations, this.#cache)
+    if (operations.length === 0) finish([])
+    else if (!oneSlot && !this.#options.severalSlots) executed(new CacheError('CROSS_SLOT', CROSS_SLOT))
+    else if (!oneSlot && required === 0 && !parts.some(({ spansSlots }) => spansSlots))
+      executeBySlot(this.#cache, this.#options.clock, operations, barrier.around(save), barrier.around(finish))
+    else this.#cache.transact(operations, barrier.around(save), barrier.around(executed))
+  }
+
+  #writeReply(
+    part: Part,
+    operations: readonly Operation[],
+    outcomes: readonly (SavedOutcome | null)[],
+    errors: readonly (CacheError | null)[],
+  ): void {
+    const { member, from, to, refused } = part
+    const { action } = member.command
+    const error = worstOf(errors.slice(from, to))
+    if (refused !== null) {
+      this.#reply.error(refused)
+    } else if (error !== null) {
+      const partly = outcomes.slice(from, to).some((outcome) => outcome?.written)
+      this.#reply.error(errorText(error, operations[from]?.code ?? Op.Get, partly))
+    } else if (action.kind === 'many') {
+      action.writeReply(this.#reply, outcomes.slice(from, to), member.args)
+    } else if (action.kind === 'one') {
+      const outcome = outcomes[from] as SavedOutcome
+      if (outcome.error !== null) {
+        const failure = new CacheError(outcome.error, ERRORS[outcome.error].meaning)
+        this.#reply.error(errorText(failure, (operations[from] as Operation).code))
+      } else {
+        action.writeReply(this.#reply, outcome, member.args, action.needsTime === true ? this.#cache.nowMs : 0)
+        // The outcome is a copy, and may hold a whole collection.
+        if (outcomeBytes(outcome) > SMALL_RESULT_BYTES) garbage.discard((outcome.entry as Entry).value.buffer)
+      }
+    }
+  }
+}
+
+function isOnOneSlot(operations: readonly Operation[], { database }: Cache): boolean {
+  const slot = (operations[0] as Operation).slotIn(database)
+  return operations.every(
+    (operation) =>
+      operation.slotIn(database) === slot &&
+      (operationRow(operation.code)?.twoKeys !== true || operation.secondSlotIn(database) === slot),
+  )
+}
+
+function isOnKeys({ action }: ResolvedCommand): boolean {
+  return action.kind === 'one' || action.kind === 'many' || action.kind === 'atomic'
+}
+
+/**
+ * Whether a command ends a unit. It cannot be a part of one, and must keep its place between the
+ * commands on keys: it may use any key, or the following commands depend on it.
+ */
+function divides({ command, args }: Queued, database: number): boolean {
+  const { action, row, reads, writes, name } = command
+  if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined)
+    return isSharded(database) && keyAfter(row, args, 0) === 0
+  return !isOnKeys(command) && (reads || writes || PREPARING.has(name))
+}
+
+const CALL_SCRIPT = Buffer.from('return redis.pcall(unpack(ARGV))')
+
+/** A command on all keys joins a unit as a script, which brings its user along to the primary. */
+function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['script']> {
+  return (args, session) => {
+    const words = args.words()
+    return { session, script: CALL_SCRIPT, isSha: false, keys: [], args: words, readOnly: !writes }
+  }
+}
+
+/** One group for each slot if the unit has only scripts and plain commands, on one slot each. */
+function bySlot(members: readonly Member[]): (readonly Member[])[] {
+  const slots = members.map((member) => [...new Set(storedKeysOf(member).map((key) => slotOf(key)))])
+  if (members.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1)) return [members]
+  return [...Map.groupBy(members, (_, i) => slots[i]?.[0]).values()]
+}
+
+/** Puts the command's operations behind those there are. */
+function prepare(member: Member, operations: Operation[], session: Session): Part {
+  const { command, args, database } = member
+  const { cache } = session
+  const { action } = command
+  const from = operations.length
+  try {
+    if (action.kind === 'one') {
+      const operation = new Operation()
+      action.prepare(args, operation)
+      operations.push(operation)
+    } else if (action.kind === 'many') {
+      for (const operation of action.prepare(args, cache.limits)) operations.push(operation)
+    }
+    if (database !== session.database) for (const operation of operations.slice(from)) operation.storeKeys(database)
+    const atomic = action.kind === 'one' || (action.kind === 'many' && action.atomic)
+    const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from), cache)
+    return { member, from, to: operations.length, refused: null, spansSlots }
+  } catch (error) {
+    if (!(error instanceof ReplyError)) throw error
+    return { member, from, to: from, refused: error.message, spansSlots: false }
+  }
+}

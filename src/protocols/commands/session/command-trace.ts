@@ -1,0 +1,151 @@
+/**
+ * CommandTrace: passes commands to MONITOR clients, to the request log and to the latency monitor.
+ *
+ * One operation on a string of this member takes microseconds, so it is not timed individually,
+ * and `every` is false. MONITOR and a threshold below 1 ms set `every`: then each command is
+ * reported and timed, which costs throughput.
+ *
+ * The duration includes the time in which other members execute the command. A command that blocks
+ * on purpose, such as WAIT, is not slow.
+ */
+import type { Clock } from '../../../lib/clock.ts'
+import type { Timing } from '../../../model/timing.ts'
+import { RequestLog } from '../../../observability/request-log.ts'
+import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
+import type { Arguments } from '../arguments.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+import { LatencyMonitor } from './latency-monitor.ts'
+
+interface TracedClient {
+  readonly address: string
+  readonly database: number
+  readonly name: string
+  readonly control: { send(write: (reply: ReplyWriter) => void): void }
+}
+
+interface TracedCommand {
+  readonly name: string
+  readonly row: { readonly flags: readonly string[] }
+}
+
+/** A lower threshold also concerns single operations on this member. */
+const SINGLE_OPERATION_MS = 1
+const MAX_MONITORED_BYTES = 4096
+/** As in Redis. */
+const MAX_LOGGED_ARGUMENTS = 32
+
+export class CommandTrace {
+  readonly requests: RequestLog
+  readonly latency = new LatencyMonitor()
+  /** Threshold of the latency monitor. 0: off. */
+  latencyThresholdMs = 0
+  readonly #clock: Clock
+  readonly #monitors = new Set<TracedClient>()
+
+  constructor(clock: Clock, requests: RequestLog = new RequestLog(clock)) {
+    this.#clock = clock
+    this.requests = requests
+  }
+
+  /** Every command must be reported, not only slow ones. */
+  get every(): boolean {
+    return this.#monitors.size > 0 || this.requests.thresholdMs < SINGLE_OPERATION_MS
+  }
+
+  /** The lowest duration that is reported to `finished`. */
+  get thresholdMs(): number {
+    return Math.min(this.requests.thresholdMs, this.latencyThresholdMs || Number.POSITIVE_INFINITY)
+  }
+
+  isMonitor(client: TracedClient): boolean {
+    return this.#monitors.has(client)
+  }
+
+  addMonitor(client: TracedClient): void {
+    this.#monitors.add(client)
+  }
+
+  removeMonitor(client: TracedClient): void {
+    this.#monitors.delete(client)
+  }
+
+  /**
+   * Call this before a command is executed. MONITOR does not show administrative commands. The
+   * address is `lua` for commands of scripts.
+   */
+  started(client: TracedClient, command: TracedCommand, args: Arguments, address: string = client.address): void {
+    if (this.#monitors.size === 0 || command.row.flags.includes('admin')) return
+    const us = Math.round(this.#clock.wallMs() * 1000)
+    const time = `${Math.floor(us / 1e6)}.${String(us % 1e6).padStart(6, '0')}`
+    const words = visibleArguments(command, args, args.count, MAX_MONITORED_BYTES).map(quoted)
+    const line = `${time} [${client.database} ${address}] ${words.join(' ')}`
+    for (const monitor of this.#monitors) monitor.control.send((reply) => reply.simple(line))
+  }
+
+  /** Call this when a command has taken at least `thresholdMs`. `args` may be empty. */
+  finished(client: TracedClient, command: TracedCommand, args: Arguments, key: Buffer | null, timing: Timing): void {
+    if (command.row.flags.includes('blocking')) return
+    const { durationMs } = timing
+    const time = Math.floor(this.#clock.wallMs() / 1000)
+    if (this.latencyThresholdMs > 0 && durationMs >= this.latencyThresholdMs) {
+      this.latency.add(command.row.flags.includes('fast') ? 'fast-command' : 'command', time, Math.round(durationMs))
+    }
+    this.requests.add({
+      protocol: 'resp',
+      command: command.name,
+      key,
+      args: args.count === 0 ? undefined : loggedArguments(command, args),
+      clientAddress: client.address,
+      clientName: client.name,
+      timing,
+    })
+  }
+}
+
+function loggedArguments(command: TracedCommand, args: Arguments): string[] {
+  const shown = args.count <= MAX_LOGGED_ARGUMENTS ? args.count : MAX_LOGGED_ARGUMENTS - 1
+  const words = visibleArguments(command, args, shown, MAX_LOGGED_BYTES)
+  if (shown < args.count) words.push(`... (${args.count - shown} more arguments)`)
+  return words
+}
+
+/** The first `count` arguments as latin1, without credentials. Longer ones are cut. */
+function visibleArguments(command: TracedCommand, args: Arguments, count: number, maxBytes: number): string[] {
+  const words: string[] = []
+  for (let i = 0; i < count; i++) {
+    const bytes = args.length(i)
+    if (isCredential(command, args, i)) words.push('(redacted)')
+    else if (bytes <= maxBytes) words.push(args.text(i, 'latin1'))
+    else
+      words.push(
+        `${args.buffer.toString('latin1', args.start(i), args.start(i) + maxBytes)}... (${bytes - maxBytes} more bytes)`,
+      )
+  }
+  return words
+}
+
+function isCredential(command: TracedCommand, args: Arguments, i: number): boolean {
+  if (command.name === 'auth') return i > 0
+  if (command.name === 'acl|setuser') return i > 2
+  if (command.name === 'config|set') return i > 2 && (args.is(i - 1, 'REQUIREPASS') || args.is(i - 1, 'MASTERAUTH'))
+  return command.name === 'hello' && i > 2 && (args.is(i - 1, 'AUTH') || args.is(i - 2, 'AUTH'))
+}
+
+const ESCAPES: Readonly<Record<string, string>> = {
+  '\\': '\\\\',
+  '"': '\\"',
+  '\n': '\\n',
+  '\r': '\\r',
+  '\t': '\\t',
+  '\x07': '\\a',
+  '\b': '\\b',
+}
+
+/** Quotes a latin1 string as Redis does (`sdscatrepr`). */
+function quoted(text: string): string {
+  const escaped = text.replace(
+    /[^ !#-[\]-~]/g,
+    (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  )
+  return `"${escaped}"`
+}

@@ -1,0 +1,187 @@
+/**
+ * TrackedClient: the settings of CLIENT TRACKING of one connection, and its reads whose replies
+ * were not written yet.
+ *
+ * The report of a change can overtake the reply of a read that another member executes: the client
+ * would drop its copy, and then store the old value. So the invalidation is repeated after the
+ * reply.
+ */
+import type { User } from '../../../access/index.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+
+export interface TrackingOptions {
+  /** The client that gets the messages. 0: this one. */
+  readonly redirect: number
+  /** Messages for all keys with certain prefixes, instead of the keys that the client has read. */
+  readonly broadcast: boolean
+  /** Only keys that are read after CLIENT CACHING YES. */
+  readonly optIn: boolean
+  /** All keys except those that are read after CLIENT CACHING NO. */
+  readonly optOut: boolean
+  /** No messages for changes by the client itself. */
+  readonly noLoop: boolean
+}
+
+/** What tracking uses of a `Session`. */
+export interface TrackedSession {
+  readonly id: number
+  readonly user: User | null
+  readonly protocol: 2 | 3
+  readonly subscriptions: number
+  readonly cache: { readonly topology: { readonly self: string } }
+  readonly control: { readonly ended: boolean; end(): void; send(write: (reply: ReplyWriter) => void): void }
+  readonly server: { readonly sessions: ReadonlyMap<number, TrackedSession> }
+  tracking: TrackedClient | null
+}
+
+/** A command whose reply the client may keep. */
+export interface TrackedRead {
+  /** As latin1 strings. */
+  readonly keys: Set<string>
+  /** Those that have changed since the command began. */
+  readonly changed: Set<string>
+}
+
+/** Remembers who has read a key. */
+interface KeyTable {
+  remember(key: string, client: TrackedClient): void
+}
+
+/** The way to a receiver at another member. See `remote-receivers.ts`. */
+export interface ReceiverLink {
+  send(client: TrackedClient, keys: readonly string[] | null): void
+  detach(client: TrackedClient): void
+}
+
+const CHANNEL = Buffer.from('__redis__:invalidate')
+
+export class TrackedClient {
+  readonly session: TrackedSession
+  options: TrackingOptions
+  readonly prefixes = new Set<string>()
+  /** CLIENT CACHING was sent: the next command or transaction is an exception. */
+  caching = false
+  /** The client that was to get the messages has gone, or has another user now. */
+  isRedirectBroken = false
+  /** Set if the client that gets the messages is at another member. */
+  link: ReceiverLink | null = null
+  readonly #table: KeyTable
+  readonly #reads = new Set<TrackedRead>()
+  /** The present command. */
+  #current: TrackedRead | null = null
+
+  constructor(session: TrackedSession, options: TrackingOptions, table: KeyTable) {
+    this.session = session
+    this.options = options
+    this.#table = table
+  }
+
+  /** Whether the client may keep what it reads now. */
+  get keepsReplies(): boolean {
+    const { optIn, optOut } = this.options
+    return optIn ? this.caching : !(optOut && this.caching)
+  }
+
+  /** Identifies the client in reports of changes, if it does not want to hear of its own. */
+  get origin(): string {
+    return this.options.noLoop ? `${this.session.cache.topology.self} ${this.session.id}` : ''
+  }
+
+  /** A command begins. Returns `null` if the client keeps nothing of its reply. */
+  begin(): TrackedRead | null {
+    this.#current = this.keepsReplies ? { keys: new Set(), changed: new Set() } : null
+    if (this.#current !== null) this.#reads.add(this.#current)
+    return this.#current
+  }
+
+  /** The present command reads a key, a latin1 string. */
+  remember(key: string): void {
+    if (this.#current === null) return
+    this.#current.keys.add(key)
+    if (!this.options.broadcast) this.#table.remember(key, this)
+  }
+
+  /** The reply was written. */
+  end(read: TrackedRead): void {
+    this.#reads.delete(read)
+    if (read.changed.size > 0) this.#send([...read.changed])
+  }
+
+  /** Tells the client that these keys have changed, or any key (`null`). */
+  invalidate(keys: readonly string[] | null): void {
+    for (const read of this.#reads) for (const key of keys ?? read.keys) if (read.keys.has(key)) read.changed.add(key)
+    this.#send(keys)
+  }
+
+  /** Whether the user may read the key now. */
+  mayKnow(key: string): boolean {
+    const { user } = this.session
+    return user !== null && (user.readsAllKeys || user.mayRead(Buffer.from(key, 'latin1')))
+  }
+
+  /** The connection closes. Nobody will report changes of what it has read. */
+  close(): void {
+    if (this.options.redirect !== 0) this.#send(null)
+  }
+
+  /** The member of the receiver could not deliver a message, or is lost. */
+  loseReceiver(): void {
+    if (!this.isRedirectBroken) this.#reportBroken()
+  }
+
+  #send(changed: readonly string[] | null): void {
+    const { session, link } = this
+    const { redirect } = this.options
+    // The client must still drop its copy of a key that its user may no longer read.
+    const keys = changed?.every((key) => this.mayKnow(key)) ? changed : null
+    if (link !== null) link.send(this, keys)
+    else if (redirect === 0) {
+      if (session.protocol === 3) deliver(session, userOf(session), keys)
+    } else if (!deliver(session.server.sessions.get(redirect), userOf(session), keys)) this.#reportBroken()
+  }
+
+  #reportBroken(): void {
+    this.isRedirectBroken = true
+    if (this.session.protocol === 3) this.session.control.send((reply) => writeBroken(reply, this.options.redirect))
+  }
+}
+
+/** A client may send its invalidations only to a connection with the same result. */
+export function userOf({ user }: TrackedSession): string {
+  return user?.name ?? ''
+}
+
+/** Sends an invalidation. Returns false if the receiver has gone, or has another user. */
+export function deliver(receiver: TrackedSession | undefined, user: string, keys: readonly string[] | null): boolean {
+  if (receiver === undefined || receiver.control.ended || userOf(receiver) !== user) return false
+  if (receiver.protocol === 3) {
+    receiver.control.send((reply) => {
+      reply.push(2)
+      reply.text('invalidate')
+      writeKeys(reply, keys)
+    })
+  } else if (receiver.subscriptions > 0) {
+    receiver.control.send((reply) => {
+      reply.array(3)
+      reply.text('message')
+      reply.bulk(CHANNEL)
+      writeKeys(reply, keys)
+    })
+  }
+  return true
+}
+
+function writeBroken(reply: ReplyWriter, redirect: number): void {
+  reply.push(2)
+  reply.text('tracking-redir-broken')
+  reply.integer(redirect)
+}
+
+function writeKeys(reply: ReplyWriter, keys: readonly string[] | null): void {
+  if (keys === null) {
+    reply.nil()
+    return
+  }
+  reply.array(keys.length)
+  for (const key of keys) reply.bulk(Buffer.from(key, 'latin1'))
+}

@@ -1,0 +1,77 @@
+/**
+ * Expiry arguments of SET, GETEX and EXPIRE: a TTL or a Unix time, in seconds or milliseconds.
+ *
+ * Redis stores expiry times with 63 bits, this cache with 47 (until the year 6429). A later time
+ * becomes the latest one. Times over 63 bits get the error of Redis.
+ */
+import { ExpiryMode, type Operation } from '../../../../cache/operation.ts'
+import type { Arguments } from '../../arguments.ts'
+import { invalidExpireTime, ReplyError } from '../../reply-error.ts'
+import { integerArgument } from './integer-argument.ts'
+
+export interface ExpiryUnit {
+  /** Unix time, or relative to now. */
+  readonly mode: typeof ExpiryMode.At | typeof ExpiryMode.In
+  /** Milliseconds in one unit. */
+  readonly unitMs: 1 | 1000
+}
+
+export const SECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1000 }
+export const MILLISECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1 }
+export const AT_SECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1000 }
+export const AT_MILLISECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1 }
+
+/**
+ * Returns the unit that the option in argument `i` selects, or `null` if the argument is no expiry
+ * option.
+ */
+export function expiryUnit(args: Arguments, i: number): ExpiryUnit | null {
+  if (args.is(i, 'EX')) return SECONDS_FROM_NOW
+  if (args.is(i, 'PX')) return MILLISECONDS_FROM_NOW
+  if (args.is(i, 'EXAT')) return AT_SECOND
+  return args.is(i, 'PXAT') ? AT_MILLISECOND : null
+}
+
+/** The latest expiry time. */
+const MAX_EXPIRY_MS = 2 ** 47
+/** The longest TTL. Added to any time before the year 2109, it stays below `MAX_EXPIRY_MS`. */
+const MAX_LIFE_MS = MAX_EXPIRY_MS - 2 ** 42
+/** The limits of Redis for an expiry time. */
+const MAX_REDIS_MS = 2n ** 63n - 1n
+const MAX_REDIS_LIFE_MS = MAX_REDIS_MS - 2n ** 42n
+/** Smaller values overflow 64 bits when they are converted to milliseconds. */
+const MIN_SECONDS = -(2n ** 63n) / 1000n
+
+/** For SET and GETEX: the value must be positive. `command` is in lower case. */
+export function setExpiry(operation: Operation, args: Arguments, i: number, unit: ExpiryUnit, command: string): void {
+  const amount = integerArgument(args, i)
+  if (amount <= 0) throw new ReplyError(invalidExpireTime(command))
+  giveExpiry(operation, amount, unit, command)
+}
+
+/** For EXPIRE and its variants: an expiry in the past is valid and deletes the key. */
+export function setAnyExpiry(
+  operation: Operation,
+  args: Arguments,
+  i: number,
+  unit: ExpiryUnit,
+  command: string,
+): void {
+  const amount = integerArgument(args, i)
+  if (unit.unitMs === 1000 && amount < MIN_SECONDS) throw new ReplyError(invalidExpireTime(command))
+  giveExpiry(operation, amount, unit, command)
+}
+
+function giveExpiry(
+  operation: Operation,
+  amount: number | bigint,
+  { mode, unitMs }: ExpiryUnit,
+  command: string,
+): void {
+  const ms = Number(amount) * unitMs
+  const maxMs = mode === ExpiryMode.At ? MAX_EXPIRY_MS : MAX_LIFE_MS
+  if (ms > maxMs && BigInt(amount) * BigInt(unitMs) > (mode === ExpiryMode.At ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {
+    throw new ReplyError(invalidExpireTime(command))
+  }
+  operation.setExpiry(mode, Math.max(Math.min(ms, maxMs), -MAX_EXPIRY_MS))
+}

@@ -1,0 +1,19 @@
+/**
+ * Arguments that are patterns or names of channels. The limit for keys applies to them, which
+ * bounds the cost of a comparison.
+ */
+import type { Limits } from '../../../../cache/cache.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError } from '../../reply-error.ts'
+
+/** Returns a view of the pattern in argument `i`. It has room for a key with escaped characters. */
+export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
+  if (args.length(i) > 2 * maxKeyBytes)
+    throw new ReplyError(`ERR pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)
+  return args.bytes(i)
+}
+
+/** Throws `ReplyError` if the name of the channel in argument `i` is too long. */
+export function checkChannel(args: Arguments, i: number, { maxKeyBytes }: Limits): void {
+  if (args.length(i) > maxKeyBytes) throw new ReplyError(`ERR channel is too long, the limit is ${maxKeyBytes} bytes`)
+}

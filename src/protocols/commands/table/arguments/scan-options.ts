@@ -1,0 +1,57 @@
+/** The cursor and the options that SCAN, SSCAN, HSCAN and ZSCAN have in common. */
+import type { Arguments } from '../../arguments.ts'
+import { INVALID_CURSOR, ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import { integerArgument } from './integer-argument.ts'
+import { patternArgument } from './name-argument.ts'
+
+const DEFAULT_COUNT = 10
+
+/** An empty cursor is 0, as in Redis. */
+const CURSOR = /^\d{0,15}$/
+/** Cursors are below this. */
+const CURSOR_END = 2 ** 48
+
+export interface ScanOptions {
+  readonly cursor: number
+  readonly count: number
+  readonly pattern: Buffer | null
+}
+
+export function cursorArgument(args: Arguments, at: number): number {
+  const text = args.text(at, 'latin1')
+  const cursor = CURSOR.test(text) ? Number(text) : CURSOR_END
+  if (cursor >= CURSOR_END) throw new ReplyError(INVALID_CURSOR)
+  return cursor
+}
+
+/**
+ * Parses the cursor in argument `at` and the options after it. `another` handles any other option
+ * in argument `i`, and returns the number of its arguments, or 0 for a syntax error. As in Redis,
+ * the cursor is checked first.
+ */
+export function scanOptions(
+  args: Arguments,
+  at: number,
+  { maxCount, maxKeyBytes }: { readonly maxCount: number; readonly maxKeyBytes: number },
+  another: (i: number) => number,
+): ScanOptions {
+  const cursor = cursorArgument(args, at)
+  let count = DEFAULT_COUNT
+  let pattern: Buffer | null = null
+  for (let i = at + 1; i < args.count; ) {
+    const hasValue = i + 1 < args.count
+    let length = 2
+    if (hasValue && args.is(i, 'COUNT')) {
+      const asked = integerArgument(args, i + 1)
+      if (asked < 1) throw new ReplyError(SYNTAX_ERROR)
+      count = Math.min(maxCount, Number(asked))
+    } else if (hasValue && args.is(i, 'MATCH')) {
+      pattern = patternArgument(args, i + 1, { maxKeyBytes })
+    } else {
+      length = another(i)
+      if (length === 0) throw new ReplyError(SYNTAX_ERROR)
+    }
+    i += length
+  }
+  return { cursor, count, pattern }
+}

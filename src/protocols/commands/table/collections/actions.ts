@@ -1,0 +1,216 @@
+/**
+ * Helpers for commands on collections: their arguments become a command of `src/collections`, which
+ * the primary of the key executes, and its results become a reply.
+ */
+
+import type { Execute } from '../../../../cache/cache.ts'
+import { Flag, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
+import {
+  type CommandCode,
+  createCollection,
+  MemberSource,
+  StringReader,
+  stringBytes,
+  writesCollection,
+} from '../../../../collections/index.ts'
+import type { Entry, ValueKind } from '../../../../model/entry.ts'
+import { CacheError, ERRORS } from '../../../../model/errors.ts'
+import type { EventCode } from '../../../../model/key-event.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError } from '../../reply-error.ts'
+import type { ReplyWriter } from '../../reply-writer.ts'
+import { on } from '../builders.ts'
+import type { AtomicCommand, OneOperation } from '../command.ts'
+import { CommandWriter } from './command-writer.ts'
+
+const KEY_AT = 1
+/** The limit of Redis: 63 bits, including the present time. */
+export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
+const NO_ITEMS: readonly Buffer[] = []
+const strings = new StringReader()
+/** For all commands. They are encoded one by one. */
+export const commandWriter: CommandWriter = new CommandWriter()
+
+/** Prepares the command `code` on the key in argument `i`. */
+export function prepareStrings(
+  args: Arguments,
+  operation: Operation,
+  i: number,
+  code: CommandCode,
+  ...list: readonly (Buffer | number | bigint)[]
+): Operation {
+  return prepareList(args, operation, i, code, list)
+}
+
+/** Like `prepareStrings`. The arguments from `restAt` on follow the list. */
+export function prepareList(
+  args: Arguments,
+  operation: Operation,
+  i: number,
+  code: CommandCode,
+  list: readonly (Buffer | number | bigint)[],
+  restAt: number = args.count,
+): Operation {
+  const items = list.length === 0 ? NO_ITEMS : list.map(bytesOf)
+  let bytes = 0
+  for (const { length } of items) bytes += stringBytes(length)
+  for (let at = restAt; at < args.count; at++) bytes += stringBytes(args.length(at))
+  commandWriter.begin(code, bytes)
+  for (const item of items) commandWriter.string(item, 0, item.length)
+  for (let at = restAt; at < args.count; at++) commandWriter.string(args.buffer, args.start(at), args.end(at))
+  return commandWriter.end(on(operation, codeOf(code), args, i))
+}
+
+function bytesOf(item: Buffer | number | bigint): Buffer {
+  return Buffer.isBuffer(item) ? item : Buffer.from(String(item))
+}
+
+/** Executes the command `code` on the key in argument `i`, as a part of an atomic command. */
+export function runCommand(
+  execute: Execute,
+  args: Arguments,
+  i: number,
+  code: CommandCode,
+  ...list: readonly (Buffer | number | bigint)[]
+): StringReader {
+  return resultsOf(execute(prepareStrings(args, new Operation(), i, code, ...list)))
+}
+
+/**
+ * Reads the members in argument `i`, as a part of an atomic command. Throws `CacheError` for a
+ * value that has none of the types. The members are valid until the next write.
+ */
+export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): MemberSource {
+  const operation = on(new Operation(), Op.Get, args, i)
+  operation.flags = Flag.AnyType
+  const { entry } = execute(operation)
+  if (entry !== null && !kinds.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
+  return new MemberSource(entry)
+}
+
+/**
+ * Replaces the key in argument `i` by the collection that the command `code` creates, as a part of
+ * an atomic command. Without items, deletes the key. Returns the number of items. `event` is a
+ * number of `model/key-event.ts`.
+ */
+export function storeCollection(
+  execute: Execute,
+  args: Arguments,
+  i: number,
+  code: CommandCode,
+  strings: Buffer,
+  event: EventCode,
+): number {
+  const { buffer, start, end, kind, length } = createCollection(code, strings)
+  const operation = on(new Operation(), length === 0 ? Op.Delete : Op.Set, args, i)
+  if (length > 0) {
+    operation.setValue(buffer, start, end).kind = kind
+    operation.event = event
+  }
+  execute(operation)
+  return length
+}
+
+function codeOf(command: CommandCode): Op {
+  return writesCollection(command) ? Op.WriteCollection : Op.ReadCollection
+}
+
+/** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
+export function collectionAction(
+  code: CommandCode,
+  writeReply: OneOperation['writeReply'],
+  check?: (args: Arguments) => void,
+): OneOperation {
+  return {
+    kind: 'one',
+    prepare: (args, operation) => {
+      check?.(args)
+      prepareList(args, operation, KEY_AT, code, NO_ITEMS, KEY_AT + 1)
+    },
+    writeReply,
+  }
+}
+
+/** The returned strings. Valid until the next command. */
+export function resultsOf({ entry }: Outcome): StringReader {
+  const { value, valueStart, valueEnd } = entry as Entry
+  return strings.over(value, valueStart, valueEnd)
+}
+
+/** Replies with the returned number. */
+export function replyCount(reply: ReplyWriter, { count }: Outcome): void {
+  reply.integer(count)
+}
+
+/** Replies with the next string, which can be null. */
+export function replyNext(reply: ReplyWriter, results: StringReader): void {
+  const { isNull, start, end } = results.next()
+  if (isNull) reply.nil()
+  else reply.bulk(results.buffer, start, end)
+}
+
+/** Replies with the only string, which can be null. */
+export function replyString(reply: ReplyWriter, outcome: Outcome): void {
+  replyNext(reply, resultsOf(outcome))
+}
+
+/** Replies 1 if the only string is not null, else 0. */
+export function replyExists(reply: ReplyWriter, outcome: Outcome): void {
+  reply.integer(resultsOf(outcome).next().isNull ? 0 : 1)
+}
+
+export function writeStrings(reply: ReplyWriter, results: StringReader): void {
+  reply.array(results.count())
+  while (results.hasMore) replyNext(reply, results)
+}
+
+export function replyStrings(reply: ReplyWriter, outcome: Outcome): void {
+  writeStrings(reply, resultsOf(outcome))
+}
+
+/** Replies with a set of strings. */
+export function replySet(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  reply.set(results.count())
+  while (results.hasMore) replyNext(reply, results)
+}
+
+/** Replies with a map of strings. */
+export function replyMap(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  reply.map(results.count() / 2)
+  while (results.hasMore) replyNext(reply, results)
+}
+
+/** Replies with pairs of strings: nested in RESP3, as a flat array in RESP2. */
+export function replyPairs(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  if (reply.protocol === 2) {
+    writeStrings(reply, results)
+    return
+  }
+  reply.array(results.count() / 2)
+  while (results.hasMore) {
+    reply.array(2)
+    replyNext(reply, results)
+    replyNext(reply, results)
+  }
+}
+
+/**
+ * A command that waits until it has something to return. The time limit is an argument in seconds,
+ * the first one or the last (-1).
+ */
+export function blocks(run: AtomicCommand['run'], timeoutAt: 1 | -1): AtomicCommand {
+  return { kind: 'atomic', run, timeoutMs: (args) => timeoutArgument(args, timeoutAt === 1 ? 1 : args.count - 1) }
+}
+
+function timeoutArgument(args: Arguments, i: number): number {
+  const text = args.text(i, 'latin1')
+  const ms = Math.ceil(1000 * Number(text))
+  if (!/^(0x[\da-f]+|[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)$/i.test(text))
+    throw new ReplyError('ERR timeout is not a float or out of range')
+  if (ms < 0) throw new ReplyError('ERR timeout is negative')
+  if (ms >= MAX_TIMEOUT_MS) throw new ReplyError('ERR timeout is out of range')
+  return ms
+}

@@ -1,0 +1,58 @@
+/** SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER: the choice is made where the key is. */
+import type { Operation } from '../../../../cache/operation.ts'
+import { type CommandCode, ItemPart } from '../../../../collections/index.ts'
+import { randomBelow, SystemRandom } from '../../../../lib/random.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import { integerArgument, MAX_INTEGER } from '../arguments/integer-argument.ts'
+import type { OneOperation } from '../command.ts'
+import { prepareStrings, replyString, resultsOf } from './actions.ts'
+
+const COUNT_AT = 2
+/** A negative count returns items repeatedly, so it must be limited. */
+const MAX_REPETITIONS = 1_000_000
+
+const random = new SystemRandom()
+
+function countOf(args: Arguments): number {
+  const count = integerArgument(args, COUNT_AT)
+  if (count < -MAX_REPETITIONS)
+    throw new ReplyError(`ERR value is out of range, value must between ${-MAX_REPETITIONS} and ${MAX_INTEGER}`)
+  return Number(count)
+}
+
+/**
+ * `code` is a command like `SetCommand.Random`. `replyMany` replies if there is a count, and
+ * `replyPairs` if WITHVALUES or WITHSCORES follows: `pairs` is this word.
+ */
+export function randomAction(
+  code: CommandCode,
+  replyMany: OneOperation['writeReply'],
+  pairs: string | null = null,
+  replyPairs: OneOperation['writeReply'] = replyMany,
+): OneOperation {
+  return {
+    kind: 'one',
+    prepare: (args: Arguments, operation: Operation) => {
+      const count = args.count > COUNT_AT ? countOf(args) : 1
+      const hasPairs = pairs !== null && args.count === COUNT_AT + 2 && args.is(COUNT_AT + 1, pairs)
+      if (args.count > COUNT_AT + 1 && !hasPairs) throw new ReplyError(SYNTAX_ERROR)
+      prepareStrings(
+        args,
+        operation,
+        1,
+        code,
+        hasPairs ? ItemPart.Keys | ItemPart.Values : ItemPart.Keys,
+        randomBelow(random, 2 ** 32),
+        count,
+      )
+    },
+    needsArguments: ({ count }) => count > COUNT_AT,
+    writeReply: (reply, outcome, args, nowMs) => {
+      if (args.count > COUNT_AT + 1) replyPairs(reply, outcome, args, nowMs)
+      else if (args.count > COUNT_AT) replyMany(reply, outcome, args, nowMs)
+      else if (resultsOf(outcome).hasMore) replyString(reply, outcome)
+      else reply.nil()
+    },
+  }
+}

@@ -1,0 +1,58 @@
+/** What commands on several lists, sets or sorted sets have in common. */
+import type { StringReader } from '../../../../collections/index.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import type { ReplyWriter } from '../../reply-writer.ts'
+import { countArgument } from '../arguments/integer-argument.ts'
+
+export interface PopOptions {
+  /** The argument after the last key. */
+  readonly keysEnd: number
+  /** The second of both words was given. */
+  readonly isSecond: boolean
+  readonly count: number
+}
+
+/** Parses LMPOP and ZMPOP: `countAt` is the number of keys. One of `words` follows them. */
+export function popOptions(args: Arguments, countAt: number, words: readonly [string, string]): PopOptions {
+  const keysEnd = countAt + 1 + Number(countArgument(args, countAt, 'ERR numkeys should be greater than 0', 1))
+  const isSecond = keysEnd < args.count && args.is(keysEnd, words[1])
+  const hasCount = args.count === keysEnd + 3 && args.is(keysEnd + 1, 'COUNT')
+  if (keysEnd >= args.count || (!isSecond && !args.is(keysEnd, words[0])) || (args.count > keysEnd + 1 && !hasCount))
+    throw new ReplyError(SYNTAX_ERROR)
+  const count = hasCount ? Number(countArgument(args, keysEnd + 2, 'ERR count should be greater than 0', 1)) : 1
+  return { keysEnd, isSecond, count }
+}
+
+/**
+ * Pops from the first key in arguments `from` to `end` that has items. Replies with the key, and
+ * leaves the remaining `parts` - 1 parts of the array to `write`. Replies null if there are none.
+ */
+export function popFirst(
+  args: Arguments,
+  reply: ReplyWriter,
+  [from, end]: readonly [number, number],
+  parts: number,
+  pop: (i: number) => StringReader,
+  write: (items: StringReader) => void,
+): void {
+  for (let i = from; i < end; i++) {
+    const items = pop(i)
+    if (!items.hasMore) continue
+    reply.array(parts)
+    reply.bulk(args.buffer, args.start(i), args.end(i))
+    write(items)
+    return
+  }
+  reply.nilArray()
+}
+
+/** Parses LIMIT of SINTERCARD and ZINTERCARD, from argument `from` on. Without one: `Infinity`. */
+export function limitOption(args: Arguments, from: number): number {
+  let limit = Infinity
+  for (let i = from; i < args.count; i += 2) {
+    if (!args.is(i, 'LIMIT') || i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
+    limit = Number(countArgument(args, i + 1, "ERR LIMIT can't be negative")) || Infinity
+  }
+  return limit
+}

@@ -1,0 +1,235 @@
+/**
+ * The types of the command table. The parser, MULTI, COMMAND and the documentation all use the same
+ * rows.
+ *
+ * A command on keys defines its operations and how their outcomes become a reply. The executor runs
+ * the operations, one by one or in a transaction after MULTI. So no command deals with pipelining,
+ * transactions or the location of keys.
+ */
+import type { Category } from '../../../access/index.ts'
+import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
+import type { Operation, Outcome } from '../../../cache/operation.ts'
+import type { Entry } from '../../../model/entry.ts'
+import type { Done } from '../../../model/errors.ts'
+import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
+import type { Arguments } from '../arguments.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+
+export type CommandGroup =
+  | 'string'
+  | 'bitmap'
+  | 'hyperloglog'
+  | 'hash'
+  | 'list'
+  | 'set'
+  | 'sortedset'
+  | 'stream'
+  | 'generic'
+  | 'connection'
+  | 'pubsub'
+  | 'transactions'
+  | 'server'
+  | 'scripting'
+  | 'search'
+  | 'cluster'
+
+/** The flags that COMMAND returns. */
+export type CommandFlag =
+  | 'write'
+  | 'readonly'
+  | 'denyoom'
+  | 'admin'
+  | 'pubsub'
+  | 'noscript'
+  | 'loading'
+  | 'stale'
+  | 'fast'
+  | 'no_auth'
+  | 'no_multi'
+  | 'allow_busy'
+  | 'blocking'
+  | 'movablekeys'
+
+/** With an option such as GET, the command also reads the key. */
+export const READS_BY_OPTION = 4
+
+/**
+ * Positions of the keys. The name of the command, or of its container, is at 0. All 0 for no keys.
+ * A negative last position counts from the end. `access` combines `READS`, `WRITES` and
+ * `READS_BY_OPTION`; the last key may have another one.
+ */
+export type KeySpec = readonly [first: number, last: number, step: number, access: number, lastAccess: number]
+
+export interface CommandRow {
+  /** In upper case. For a subcommand, without the name of its container. */
+  readonly name: string
+  /**
+   * Number of arguments, including the names of the command and its container. Negative: the
+   * minimum number.
+   */
+  readonly arity: number
+  readonly flags: readonly CommandFlag[]
+  /** Which arguments are keys, and what the command does with them. See `reads` in row.ts. */
+  readonly keys: KeySpec
+  /** The argument with the number of keys, which follow it. `keys` has no positions then. */
+  readonly keyCountAt?: number
+  /** The command only writes its first key. With `keyCountAt`, this is argument 1. */
+  readonly writesFirst?: true
+  /**
+   * For SORT: the key after STORE is written, and patterns after BY and GET stand for further keys
+   * that are read.
+   */
+  readonly sorts?: true
+  /** For XREAD and XREADGROUP: the keys are the first half of the arguments after STREAMS. */
+  readonly readsStreams?: true
+  /** Which arguments are channels: the first one, all, or all as patterns. */
+  readonly channels?: 'first' | 'all' | 'patterns'
+  /** For COMMAND: the positions of shard channels. Cluster clients choose a member by them. */
+  readonly routedBy?: readonly [first: number, last: number, step: number]
+  readonly group: CommandGroup
+  /** ACL categories in addition to those that follow from the flags and the group. */
+  readonly categories?: readonly Category[]
+  /** In lower case: the command whose permission this one needs. */
+  readonly aliasOf?: string
+  /** One sentence for COMMAND DOCS and docs/reference/redis-commands.md. */
+  readonly summary: string
+  /**
+   * The Redis version that introduced the command. For commands that Redis does not have: the
+   * version of Jackdaw.
+   */
+  readonly since: string
+  readonly complexity: string
+  /** Arguments in the notation of the Redis documentation: `key value [NX | XX] [GET]`. */
+  readonly syntax: string
+  readonly action: Action
+}
+
+export type Action = OneOperation | ManyOperations | AtomicCommand | SessionCommand | SubcommandTable
+
+/** A command of one operation. This is the hot path: it allocates nothing. */
+export interface OneOperation {
+  readonly kind: 'one'
+  /** Fills in the operation. Its bytes may be views of the arguments. Throws `ReplyError`. */
+  readonly prepare: (args: Arguments, operation: Operation) => void
+  /** Set if `writeReply` uses `nowMs`, which is 0 otherwise. */
+  readonly needsTime?: true
+  /** Whether `writeReply` reads the arguments. If this is missing, `writeReply` may get none. */
+  readonly needsArguments?: (args: Arguments) => boolean
+  /** Writes exactly one reply. `nowMs` is the cluster time in ms since 1970. */
+  readonly writeReply: (reply: ReplyWriter, outcome: Outcome, args: Arguments, nowMs: number) => void
+}
+
+/** A copy of an outcome, valid after the callback. */
+export interface SavedOutcome extends Outcome {
+  readonly entry: Entry | null
+}
+
+/** The arguments are keys to read, or keys and values to set, without options. */
+export type PlainAccess = 'get' | 'set'
+
+/** A command of several operations. */
+export interface ManyOperations {
+  readonly kind: 'many'
+  /**
+   * True: the operations are one transaction. False: reads are executed independently, and with
+   * several members the writes are one unit for each slot.
+   */
+  readonly atomic: boolean
+  /** If set, keys may be executed in batches instead. See `key-batch.ts`. */
+  readonly plain?: PlainAccess
+  /**
+   * Returns the operations, whose bytes may be views of the arguments. Throws `ReplyError`. A
+   * command that writes and is not atomic checks its arguments against `limits`, so that it writes
+   * nothing if one of them is refused.
+   */
+  readonly prepare: (args: Arguments, limits: Limits) => Operation[]
+  /**
+   * `outcomes[i]` is `null` if operation `i` was not executed. Keys that were executed in batches
+   * have no outcomes. Their encoded values are in `batched`.
+   */
+  readonly writeReply: (
+    reply: ReplyWriter,
+    outcomes: readonly (SavedOutcome | null)[],
+    args: Arguments,
+    batched?: Pick<ReplyWriter, 'moveTo'>,
+  ) => void
+}
+
+/** A command whose operations depend on the results of earlier ones. */
+export interface AtomicCommand {
+  readonly kind: 'atomic'
+  /**
+   * Executes operations on the keys of the command without interruption, and writes one reply. Can
+   * be called again if nothing could be stored. `execute` throws a `CacheError` if an operation
+   * fails. Its outcome is valid until the next one.
+   */
+  readonly run: (
+    args: Arguments,
+    execute: Execute,
+    reply: ReplyWriter,
+    cache: Pick<Cache, 'cluster' | 'database' | 'limits'>,
+  ) => void
+  /**
+   * For a command that blocks while its reply is null: how long at most. 0 for no limit, and
+   * `undefined` if it does not block. Throws `ReplyError`. In transactions and scripts, the command
+   * replies null at once.
+   */
+  readonly timeoutMs?: (args: Arguments) => number | undefined
+  /**
+   * For a command that blocks: replaces arguments that refer to the present, such as `$` of XREAD,
+   * so that all attempts mean the same.
+   */
+  readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
+  /** For a command that blocks as a consumer: its group. See `WaitingRequest.group`. */
+  readonly group?: (args: Arguments) => string
+}
+
+/**
+ * What one member does for a command that covers all: see `execute/member-commands.ts`. `self` is
+ * the client, at its own member. Throws `ReplyError` before it has any effect.
+ */
+export type MemberPart = (args: Arguments, server: RespServerState, self: Session | null) => string
+
+/** A command on the session or on the whole cache. */
+export interface SessionCommand {
+  readonly kind: 'direct'
+  readonly run: (call: Call) => void
+  readonly part?: MemberPart
+  /** For SELECT: the database of the following commands. Throws `ReplyError`. */
+  readonly database?: (args: Arguments, session: Session) => number
+  /** For commands on all keys: replies at once, with `Cache.local`. Throws `ReplyError`. */
+  readonly runLocally?: (call: Omit<Call, 'later'>) => void
+  /** For EVAL: what it runs. Throws `ReplyError`. */
+  readonly script?: (args: Arguments, session: Session) => ScriptCall
+}
+
+/** A command with subcommands, such as CLIENT or CONFIG. */
+export interface SubcommandTable {
+  readonly kind: 'container'
+  readonly subcommands: readonly CommandRow[]
+  /** Executes the command without a subcommand, if `arity` allows that. */
+  readonly bare?: SessionCommand['run']
+}
+
+export interface Call {
+  readonly args: Arguments
+  readonly session: Session
+  readonly cache: Cache
+  /** Writer for replies that are complete before `run` returns. */
+  readonly reply: ReplyWriter
+  /** The caller is a script with keys, which gets an error in place of a deferred reply. */
+  readonly mustNotWait?: boolean
+  /** The caller is a script. */
+  readonly isOfScript?: boolean
+  /**
+   * Defers the reply. The returned arguments stay valid until `finish`. The next command of the
+   * client is executed after `finish`.
+   */
+  later(): DeferredReply
+}
+
+export interface DeferredReply {
+  readonly args: Arguments
+  readonly reply: ReplyWriter
+  finish(): void
+}

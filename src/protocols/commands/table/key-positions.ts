@@ -1,0 +1,81 @@
+/** Key positions: which arguments of a command are keys, and what the command does with them. */
+import { READS, WRITES } from '../../../access/index.ts'
+import type { Arguments } from '../arguments.ts'
+import { type CommandRow, READS_BY_OPTION } from './command.ts'
+
+type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
+
+/** The options of XREADGROUP have 8 words. The limit keeps the search for its keys short. */
+const MAX_STREAMS_AT = 17
+
+/**
+ * The next argument after `i` that is a key, or 0 after the last one. `i` is 0 for the first key.
+ * O(1).
+ */
+export function keyAfter(
+  { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts, readsStreams }: Keys,
+  args: Arguments,
+  i: number,
+): number {
+  if (readsStreams) {
+    const keysAt = firstStreamAt(args)
+    const next = Math.max(keysAt, i + 1)
+    return keysAt > 0 && 2 * next < keysAt + args.count ? next : 0
+  }
+  if (sorts && i > 0) return i === 1 ? sortOption(args, 'STORE') : 0
+  if (keyCountAt === undefined) {
+    const next = i === 0 ? first : i + step
+    const end = lastKey < 0 ? args.count + lastKey : lastKey
+    return next > 0 && next <= end && next < args.count ? next : 0
+  }
+  const last = keyCountAt + (keyCountAt < args.count ? Number(args.text(keyCountAt, 'latin1')) : 0)
+  // There are none, or the number is wrong: then the command fails.
+  if (!(last > keyCountAt && last < args.count)) return 0
+  if (i === 0 && writesFirst) return 1
+  const next = Math.max(i, keyCountAt) + 1
+  return next <= last ? next : 0
+}
+
+/** `READS` and `WRITES` for the key in argument `i`. */
+export function accessTo(
+  { keys: [first, last, , access, lastAccess], keyCountAt, writesFirst, sorts }: Keys,
+  args: Arguments,
+  i: number,
+): number {
+  if ((writesFirst && i === Math.max(first, 1)) || (sorts && i > 1)) return WRITES
+  const end = last < 0 ? args.count + last : last
+  const use = keyCountAt === undefined && i === end ? lastAccess : access
+  if ((use & READS_BY_OPTION) === 0) return use
+  return hasReadingOption(args) ? READS | WRITES : WRITES
+}
+
+/** The argument after STREAMS of XREAD or XREADGROUP, or 0. */
+export function firstStreamAt(args: Arguments): number {
+  for (let i = 1; i <= MAX_STREAMS_AT && i + 1 < args.count; i += args.is(i, 'GROUP') ? 3 : args.is(i, 'NOACK') ? 1 : 2)
+    if (args.is(i, 'STREAMS')) return i + 1
+  return 0
+}
+
+/** The argument after the last occurrence of an option of SORT, or 0. */
+function sortOption(args: Arguments, name: string): number {
+  let found = 0
+  for (let i = 2; i + 1 < args.count; i++) {
+    if (args.is(i, name)) found = i + 1
+    if (args.is(i, 'LIMIT')) i += 2
+    else if (args.is(i, 'BY') || args.is(i, 'GET') || args.is(i, 'STORE')) i++
+  }
+  return found
+}
+
+/** The argument with a pattern for keys that SORT reads, or 0. */
+export function keyPatternAt({ sorts }: Keys, args: Arguments): number {
+  if (sorts !== true) return 0
+  const by = sortOption(args, 'BY')
+  return by > 0 && args.bytes(by).includes('*') ? by : sortOption(args, 'GET')
+}
+
+/** SET with GET returns the old value, and IFEQ tells whether it is the given one. */
+function hasReadingOption(args: Arguments): boolean {
+  for (let i = 3; i < args.count; i++) if (args.is(i, 'GET') || args.is(i, 'IFEQ')) return true
+  return false
+}

@@ -1,0 +1,78 @@
+/**
+ * Converts errors of the cache to error replies, and estimates the size of outcomes.
+ */
+import { Op, type Outcome } from '../../../cache/operation.ts'
+import type { Logger } from '../../../lib/logger.ts'
+import type { Entry } from '../../../model/entry.ts'
+import { CacheError, type ErrorCode } from '../../../model/errors.ts'
+import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+import { failureText } from './failure-reply.ts'
+
+const IN_REDIS_WORDS: ReadonlySet<ErrorCode> = new Set([
+  'OUT_OF_MEMORY',
+  'NOT_AN_INTEGER',
+  'NOT_A_NUMBER',
+  'OVERFLOW',
+  'KEY_NOT_FOUND',
+  'SAME_KEY',
+  'VALUE_TOO_LARGE',
+  'WRONG_TYPE',
+  'HASH_NOT_INTEGER',
+  'HASH_NOT_NUMBER',
+  'INDEX_OUT_OF_RANGE',
+  'SCORE_NOT_A_NUMBER',
+  'STREAM_ID_TOO_SMALL',
+  'STREAM_EXHAUSTED',
+])
+
+/** The text of Redis Cluster. */
+export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot"
+
+/** Memory that an operation in progress and its outcome use in addition to their bytes. */
+export const OPERATION_OVERHEAD_BYTES = 400
+/** Upper bound for the length line and line ends of a value. */
+const FRAME_BYTES = 32
+
+/** Memory of a saved outcome. It is at least the size of its reply. */
+export function outcomeBytes(outcome: Outcome): number {
+  return entryBytes(outcome.entry)
+}
+
+/** `outcomeBytes` of an outcome with this entry. */
+export function entryBytes(entry: Entry | null): number {
+  return FRAME_BYTES + (entry === null ? 0 : entry.bytes)
+}
+
+/** Replaces the values of a read of many keys if they exceed the output limit. */
+export function replyTooLarge(limitBytes: number): string {
+  return `ERR the reply would be over outputBufferLimitBytes (${limitBytes})`
+}
+
+/** For a command of a transaction whose earlier replies have used up the limit. */
+export const NO_ROOM_FOR_REPLY: string = failureText('RESPONSE_TOO_LARGE', Op.Get)
+
+/**
+ * Returns the error reply for an operation that the cache refused, with the text of Redis where
+ * Redis has one. `partly`: other operations of the same command have written.
+ */
+export function errorText(error: CacheError, operation: Op, partly: boolean = false): string {
+  if (error.code === 'CROSS_SLOT') return CROSS_SLOT
+  if (error.code === 'NO_REPLICAS')
+    return `NOREPLICAS Not enough good replicas to write.${partly ? ' Other keys of the command were written.' : ''}`
+  return IN_REDIS_WORDS.has(error.code) ? failureText(error.code, operation) : `${error.row.resp} ${error.message}`
+}
+
+/** Writes the error reply for an exception of a command. Unexpected exceptions are logged. */
+export function writeCacheError(reply: ReplyWriter, error: unknown, logger: Logger): void {
+  rethrowIfFatal(error)
+  if (error instanceof ReplyError) {
+    reply.error(error.message, error.encoding)
+  } else if (error instanceof CacheError) {
+    reply.error(errorText(error, Op.Get))
+  } else {
+    logger.error({ err: error }, 'internal error')
+    reply.error('ERR internal error')
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * GETEX: a GET without options, otherwise an EXPIRE that returns the value.
+ *
+ * Redis checks the options first, then whether the key exists, and the expiry value last. So an
+ * invalid expiry value turns the operation into a read, and the reply is an error only if the key
+ * exists.
+ */
+import { ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import type { ReplyWriter } from '../../reply-writer.ts'
+import { type ExpiryUnit, expiryUnit, setExpiry } from '../arguments/expiry-argument.ts'
+import { on, replyValue } from '../builders.ts'
+
+const OPTIONS_AT = 2
+/** There is no option. */
+const NO_OPTION = 0
+const PERSIST = -1
+
+const scratch = new Operation()
+
+/** Throws `ReplyError`. */
+export function prepareGetex(args: Arguments, operation: Operation): void {
+  const amountAt = option(args)
+  if (amountAt === NO_OPTION) {
+    on(operation, Op.Get, args, 1)
+    return
+  }
+  on(operation, Op.Expire, args, 1).flags = Flag.WantOld
+  if (amountAt === PERSIST) operation.setExpiry(ExpiryMode.None)
+  else if (fault(args, amountAt, operation) !== null) on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
+}
+
+export function replyGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+  const amountAt = outcome.entry === null ? NO_OPTION : option(args)
+  const text = amountAt > 0 ? fault(args, amountAt, scratch) : null
+  if (text === null) replyValue(reply, outcome)
+  else reply.error(text)
+}
+
+/** Returns the position of the last expiry value, `NO_OPTION` or `PERSIST`. */
+function option(args: Arguments): number {
+  let unit: ExpiryUnit | null = null
+  let found = NO_OPTION
+  for (let i = OPTIONS_AT; i < args.count; i++) {
+    if (args.is(i, 'PERSIST') && unit === null) {
+      found = PERSIST
+    } else {
+      const said = expiryUnit(args, i)
+      const other = found === PERSIST || (unit !== null && unit !== said)
+      if (said === null || other || i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
+      unit = said
+      found = ++i
+    }
+  }
+  return found
+}
+
+/** Sets the expiry of the operation. Returns an error reply if the value is invalid. */
+function fault(args: Arguments, amountAt: number, operation: Operation): string | null {
+  try {
+    setExpiry(operation, args, amountAt, expiryUnit(args, amountAt - 1) as ExpiryUnit, 'getex')
+    return null
+  } catch (error) {
+    if (error instanceof ReplyError) return error.message
+    throw error
+  }
+}
