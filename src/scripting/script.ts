@@ -3,7 +3,15 @@
  */
 import { hash } from 'node:crypto'
 
-const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const
+/** `allow-key-locking` is from Upstash. It permits what always happens here: no global lock. */
+const FLAGS = [
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+  'allow-key-locking',
+] as const
 export type ScriptFlag = (typeof FLAGS)[number]
 
 export interface Script {
