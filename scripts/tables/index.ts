@@ -7,6 +7,7 @@ import { describe } from '../../src/config/value-type.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/model/errors.ts'
 import { Metrics } from '../../src/observability/index.ts'
+import { EACH_COMMAND } from '../../src/protocols/connections/client-login.ts'
 import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
 import {
@@ -40,6 +41,7 @@ export function tables(): Readonly<Record<string, string>> {
     'example-java': example('java', 'Java.java'),
     'example-php': example('php', 'php.php'),
     'example-ruby': example('ruby', 'ruby.rb'),
+    'example-upstash': example('js', 'upstash.mjs'),
     'example-curl': example('sh', 'curl.sh'),
     ...patterns(),
   }
@@ -166,7 +168,11 @@ function routes(): string {
         code(`${route.method} ${path}`),
         route.summary,
         parameters,
-        route.permission === null ? '' : code(route.permission),
+        route.permission === EACH_COMMAND
+          ? 'that of each command'
+          : route.permission === null
+            ? ''
+            : code(route.permission),
         responses,
       ]
     }),

@@ -95,6 +95,11 @@ export class RequestLog {
     if (hasLine) this.#writeLine(entry, id, traceId)
   }
 
+  /** Records the spans of a request whose parts are added on their own. */
+  trace(request: FinishedRequest): void {
+    this.#spans?.record(request)
+  }
+
   #takeSample(): boolean {
     if (!this.#isSampleDue) return false
     this.#setSampleDue(false)

@@ -1,6 +1,6 @@
 /**
  * The protocol servers of one member: HTTP, RESP, text and gRPC. They are opened and closed
- * together. Each of them uses only the cache.
+ * together. Each of them uses the cache, and HTTP also the Redis commands of the RESP server.
  */
 
 import type { AccessControl } from '../access/index.ts'
@@ -113,18 +113,6 @@ export class ProtocolServers {
     this.#clock = clock
     this.#tls = tls
     this.clientMemory = clientMemory
-    this.#http = new HttpServer({
-      ...common,
-      idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
-      version,
-      ready,
-      overview,
-      top: parts.top,
-      adminPort: options.adminPort,
-      maxBodyBytes,
-      tls: tls.ports.http,
-      observe: observe.http,
-    })
     this.#resp = new RespServer({
       ...common,
       random,
@@ -140,6 +128,19 @@ export class ProtocolServers {
       tls: tls.ports.resp,
       clusterTls: tls.ports.cluster,
       observe: observe.resp,
+    })
+    this.#http = new HttpServer({
+      ...common,
+      idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
+      commands: this.#resp.commands,
+      version,
+      ready,
+      overview,
+      top: parts.top,
+      adminPort: options.adminPort,
+      maxBodyBytes,
+      tls: tls.ports.http,
+      observe: observe.http,
     })
     this.#text = new TextServer({ ...common, tls: tls.ports.text, observe: observe.text })
     this.#grpc = new GrpcServer({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })

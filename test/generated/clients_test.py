@@ -73,6 +73,11 @@ class HttpTest(unittest.TestCase):
         self.assertEqual(self.call("base64.get_base_64", "k").value, "/wA=")
         self.assertTrue(self.call("base64.delete_base_64", "k").deleted)
 
+        self.assertEqual(self.call("commands.run_command", body=["HSET", "h", "n", 1]).result, 1)
+        for name in ["run_pipeline", "run_transaction"]:
+            replies = self.call(f"commands.{name}", body=[["HGET", "h", "n"], ["GET", "h"]])
+            self.assertEqual([replies[0].result, replies[1].error[:9]], ["1", "WRONGTYPE"])
+
         report = self.call("cluster.cluster", ranges=True)
         self.assertEqual([report.members[0].state, report.unserved_slots], ["alive", 0])
         self.assertTrue(report.members[0].figures.ready)

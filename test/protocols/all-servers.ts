@@ -40,7 +40,7 @@ export async function startAllServers(
   const requests = new RequestLog(clock)
   const shared = { cache, access, logger, clock, requests, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
   const resp = await startServer(shared)
-  const http = httpServer({ cache, access, logger, requests })
+  const http = httpServer({ cache, access, logger, requests, commands: resp.resp.commands })
   const text = new TextServer({ ...shared, clientMemory: clientMemory() })
   const grpc = new GrpcServer({ ...shared, clientMemory: clientMemory(), ready: () => true })
   const ports = {

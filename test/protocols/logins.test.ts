@@ -81,7 +81,7 @@ test('every route needs a login, except probes and documentation', () =>
         else
           assert.match(
             `${response.headers.get('www-authenticate')} ${text}`,
-            /^Basic realm="Jackdaw".*"code":"unauthenticated"/,
+            /^Basic realm="Jackdaw".*("code":"unauthenticated"|"error":"NOAUTH )/,
           )
       }
     }

@@ -70,6 +70,11 @@ export class SimulatedResp {
     return (await (this.#members.get(this.run.instance(name)) as Member).ports)[0]
   }
 
+  /** For an HTTP server on the same member. */
+  commandsOf(name: string): RespServer['commands'] {
+    return (this.#members.get(this.run.instance(name)) as Member).server.commands
+  }
+
   /** Closes the RESP server of a member, as its stop does. */
   closeServer(name: string): void {
     void (this.#members.get(this.run.instance(name)) as Member).server.close(10_000)

@@ -7,6 +7,9 @@
  */
 import { NO_BYTES } from '../../lib/bytes.ts'
 
+/** Limit for the arguments of one command. */
+export const MAX_ARGUMENTS = 1024 * 1024
+
 const INITIAL_CAPACITY = 8
 /** Larger arrays are released at the next command. */
 const KEPT_CAPACITY = 1024
@@ -109,6 +112,11 @@ export class Arguments {
     bounds.set(this.#bounds.subarray(0, 2 * this.count))
     this.#bounds = bounds
   }
+}
+
+/** Why a command with an argument over the limit is refused. */
+export function argumentTooLong(bytes: number, maxBytes: number): string {
+  return `an argument has ${bytes} bytes, over the limit of ${maxBytes} (maxValueBytes)`
 }
 
 /** Returns arguments with a copy of the words. */

@@ -24,8 +24,12 @@ import type { FaultBarrier } from '../requests/fault-barrier.ts'
 import { UserCache } from '../requests/user-cache.ts'
 import { certificateName } from './client-tls.ts'
 
+/** For requests that contain Redis commands: the client logs in, and each command is checked. */
+export const EACH_COMMAND = 'each command'
+
 /** The Redis command that a user must be allowed to run for a request. */
 export type Permission =
+  | typeof EACH_COMMAND
   | 'get'
   | 'set'
   | 'del'
@@ -145,7 +149,8 @@ export class ClientLogin {
     const user = this.#current()?.cache.user
     if (user === undefined) return this.#loginRequired()
     const { access } = this.#parts
-    if (!user.mayRun(permission)) {
+    const isCommand = permission !== EACH_COMMAND
+    if (isCommand && !user.mayRun(permission)) {
       access.log.denied(this.#client, user.name, 'command', permission)
       const why = access.configured
         ? `the user '${user.name}' may not run`
@@ -153,7 +158,7 @@ export class ClientLogin {
       return new CacheError('PERMISSION_DENIED', `${why} '${permission}'`)
     }
     if (this.#name === null && user.name === DEFAULT_USER) access.log.countAnonymous(this.#client.protocol)
-    if (access.administrates(permission)) access.log.administered(this.#client, user.name, permission)
+    if (isCommand && access.administrates(permission)) access.log.administered(this.#client, user.name, permission)
     return null
   }
 

@@ -66,6 +66,7 @@ const MAX_UNSENT_BYTES = 64 * 1024
 export class HttpConnection implements MemoryClient, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
+  readonly account: ClientAccount
   /** For the current response. */
   readonly room: Room
   /** For Top: the `User-Agent`, and the number of requests. Set by the handler. */
@@ -73,11 +74,15 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   requests = 0
   /** Called if the connection closes before the current response has ended. */
   onAbort: (() => void) | null = null
+  /** Called when `gone` or `isClosed` has become true. */
+  onGone: () => void = () => {}
+  /** Memory that the handler holds for the current request and for its response. */
+  heldInputBytes = 0
+  heldOutputBytes = 0
   /** `Grant.loss` of the current request. Set by the handler. */
   lossOfRights: () => CacheError | null = () => null
   readonly #context: ConnectionContext
   readonly #parser: RequestParser
-  readonly #account: ClientAccount
   readonly #timeSlice: TimeSlice
   readonly #handle: () => void
   #state: State = 'head'
@@ -114,13 +119,14 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#context = context
     this.#parser = new RequestParser(context.maxHeadBytes, (part) => this.#onBody(part))
     this.request = this.#parser.request
-    this.#account = context.clientMemory.open(this)
-    this.room = this.#account.newRoom()
+    this.account = context.clientMemory.open(this)
+    this.room = this.account.newRoom()
     this.#timeSlice = new TimeSlice(context.clock)
     this.#activeMs = context.clock.now()
     this.#handle = context.handlerOf(this)
     this.socket.on('end', () => {
       this.#inputEnded = true
+      this.onGone()
       this.#proceed()
     })
     // 'close' follows every error.
@@ -135,6 +141,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   /** Whether the client has closed its side of the connection. */
   get gone(): boolean {
     return this.#inputEnded || this.#state === 'closed'
+  }
+
+  get isClosed(): boolean {
+    return this.#state === 'closed'
   }
 
   /** Bytes of responses that the socket has not accepted. */
@@ -212,7 +222,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       output.append(this, `${part.length.toString(16)}\r\n`, part, '\r\n')
     }
     output.flush()
-    if (this.room.isTaken) this.#reportMemory()
+    if (this.room.isTaken) this.reportMemory()
     if (sent !== undefined) this.socket.write(NO_BYTES, () => clock.soon(sent))
     this.#proceed()
   }
@@ -235,6 +245,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     else this.socket.destroy()
     this.#state = 'closed'
     this.#stream = null
+    this.onGone()
   }
 
   /** Ends the connection after an exception in the code of its request. */
@@ -412,7 +423,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.onAbort = null
     this.#body.release()
     if (this.room.isTaken) {
-      this.#reportMemory()
+      this.reportMemory()
       this.room.release()
     }
     if (!this.request.keepAlive) this.#end()
@@ -463,13 +474,16 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       else if (this.#inputEnded) this.#refuse(new CacheError('REQUEST_INVALID', 'the request is incomplete'))
     }
     this.#updateReading()
-    this.#reportMemory()
+    this.reportMemory()
   }
 
-  #reportMemory(): void {
+  /** Updates the account of the connection, which may close it. */
+  reportMemory(): void {
+    if (this.account.isClosed) return
     const headBytes = this.#state === 'head' ? this.#parser.requestBytes : 0
-    const { outputBytes } = this
-    this.#account.update(this.#inputBytes + headBytes + this.#body.heldBytes, outputBytes, 0, outputBytes)
+    const inputBytes = this.#inputBytes + headBytes + this.#body.heldBytes + this.heldInputBytes
+    const outputBytes = this.outputBytes + this.heldOutputBytes
+    this.account.update(inputBytes, outputBytes, 0, outputBytes)
   }
 
   #yield(): void {
@@ -498,7 +512,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#stream = null
     this.#dropInput()
     this.#parser.close()
-    this.#account.close()
+    this.account.close()
+    this.onGone()
     this.onAbort?.()
   }
 }

@@ -27,6 +27,11 @@ export function errorBody(error: CacheError): Buffer {
   return error === KEY_NOT_FOUND ? NOT_FOUND_BODY : Buffer.from(`{"error":${errorObject(error)}}`)
 }
 
+/** For the routes of Redis commands, whose clients expect the text of a Redis error. */
+export function commandErrorBody({ row, message }: CacheError): Buffer {
+  return Buffer.from(JSON.stringify({ error: `${row.resp} ${message}` }))
+}
+
 export function errorObject(error: CacheError): string {
   return JSON.stringify({ code: publicCode(error.code), message: error.message })
 }

@@ -6,19 +6,26 @@
  * A connection serves one request at a time and has one exchange for all of them. So a route must
  * not use the exchange, its operation or the body after the response.
  */
+import type { User } from '../../access/index.ts'
 import { type Op, Operation, type Requester } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
 import { CacheError, type Done, publicCode } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
-import type { RequestLog } from '../../observability/request-log.ts'
-import { ClientLogin, type ClientLoginParts, type Grant, type LoginDone } from '../connections/client-login.ts'
+import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
+import {
+  ClientLogin,
+  type ClientLoginParts,
+  EACH_COMMAND,
+  type Grant,
+  type LoginDone,
+} from '../connections/client-login.ts'
 import type { Room } from '../connections/room-queue.ts'
 import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
-import { errorBody, toCacheError } from './error-response.ts'
+import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
 import { isPlainString, valueAsJson } from './json/json-text.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
@@ -165,6 +172,25 @@ export class Exchange implements Requester {
     return this.path.slice(this.#served.prefix.length)
   }
 
+  /** For a route that accounts for its own memory. It must still respond through the exchange. */
+  get connection(): HttpConnection {
+    return this.#connection
+  }
+
+  /**
+   * The user for Redis commands. Without configured users, only clients on this machine may
+   * administrate. A request for a public name may come from a proxy or a web page there.
+   */
+  get commandUser(): User {
+    const { access } = this.context
+    const remote = !access.configured && this.#guard.isPublicName ? access.anonymous(false) : null
+    return remote ?? this.cache.user
+  }
+
+  get #hasCommands(): boolean {
+    return this.#route?.permission === EACH_COMMAND
+  }
+
   get gone(): boolean {
     return this.#connection.gone
   }
@@ -256,7 +282,7 @@ export class Exchange implements Requester {
       this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
     if (error.code === 'UNAUTHENTICATED') this.header('www-authenticate', CHALLENGE)
     if (error.code !== 'KEY_NOT_FOUND') this.reportRefusal(error)
-    this.send(error.row.http, JSON_TYPE, errorBody(error))
+    this.send(error.row.http, JSON_TYPE, this.#hasCommands ? commandErrorBody(error) : errorBody(error))
   }
 
   /** `fail` does this itself. */
@@ -288,8 +314,8 @@ export class Exchange implements Requester {
     // Probes and pages do not use the cache. Top must not fill the slow log that it shows.
     if (!this.#usesCache || route === '/top') return
     const traceparent = requests.isTracing ? request.header('traceparent') : undefined
-    if (durationMs < requests.thresholdMs && traceparent === undefined) return
-    requests.add({
+    if ((durationMs < requests.thresholdMs || this.#hasCommands) && traceparent === undefined) return
+    const finished: FinishedRequest = {
       protocol: 'http',
       command: `${request.method} ${route}`,
       key,
@@ -297,7 +323,10 @@ export class Exchange implements Requester {
       timing: this.#timing,
       status,
       headers: { traceparent, tracestate: request.header('tracestate') },
-    })
+    }
+    // Commands have their own entries in the slow log.
+    if (this.#hasCommands) requests.trace(finished)
+    else requests.add(finished)
   }
 }
 

@@ -21,6 +21,7 @@ import { RouteTable } from './routes/route-table.ts'
 export interface HttpServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
+  readonly commands: RouteParts['commands']
   readonly clock: Clock
   readonly logger: Logger
   /** Shared by the protocol servers of a member. Default: a log for this server alone. */

@@ -1,6 +1,8 @@
 /** Request counters of the HTTP server. */
 const HTTP_ROUTES = [
   '/',
+  '/pipeline',
+  '/multi-exec',
   '/get',
   '/get/{key}',
   '/set',

@@ -15,21 +15,22 @@ import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
+import type { CommandContext } from '../commands/command-context.ts'
+import type { WaitEnd } from '../commands/execute/blocked-command.ts'
+import { Dispatcher } from '../commands/execute/dispatcher.ts'
+import type { Output } from '../commands/execute/pipeline.ts'
+import type { ErrorCounter, ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
+import type { ChannelKind, Receiver } from '../commands/session/pubsub.ts'
+import { Session, type SessionControl } from '../commands/session/session.ts'
+import { unsubscribeAll } from '../commands/table/server/pubsub.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
 import type { Room } from '../connections/room-queue.ts'
 import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
-import { unsubscribeAll } from '../commands/table/server/pubsub.ts'
-import type { WaitEnd } from '../commands/execute/blocked-command.ts'
-import { Dispatcher, type DispatcherContext } from '../commands/execute/dispatcher.ts'
-import type { Output } from '../commands/execute/pipeline.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
-import type { ChannelKind, Receiver } from '../commands/session/pubsub.ts'
-import { type RespServerState, Session, type SessionControl } from '../commands/session/session.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
-import type { ErrorCounter, ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 /** Counters of all connections of the server. */
 export interface RespCounters {
@@ -42,8 +43,7 @@ export interface RespCounters {
   crossProtocolLoggedMs: number
 }
 
-export interface ConnectionContext extends DispatcherContext {
-  readonly server: RespServerState
+export interface ConnectionContext extends CommandContext {
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
   readonly counters: RespCounters

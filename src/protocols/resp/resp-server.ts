@@ -22,20 +22,9 @@ import type { Random } from '../../lib/random.ts'
 import { EventCode, type KeyEvent, keyEvent } from '../../model/key-event.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ScriptEngine } from '../../scripting/index.ts'
-import type { ClientMemory } from '../connections/client-memory.ts'
-import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
-import { RefusedConnections } from '../connections/refused-connections.ts'
-import { EVENT_READER, SharedReadBuffer } from '../connections/shared-read-buffer.ts'
-import { stopListening } from '../connections/stop-listening.ts'
-import { KeyWaiters } from '../requests/key-waiters.ts'
-import { LeaseReads } from '../requests/lease-reads.ts'
 import { ClientPause } from '../commands/client-pause.ts'
-import { COMMANDS } from '../commands/table/command-list.ts'
-import { CommandTable } from '../commands/table/command-table.ts'
-import { runId } from '../commands/table/server/cluster-replies.ts'
-import { REDIS_VERSION } from '../commands/table/server/connection.ts'
+import type { CommandContext } from '../commands/command-context.ts'
 import { type ClientLimits, configParameters } from '../commands/config-parameters.ts'
-import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
 import { AtomicCommands } from '../commands/execute/atomic-commands.ts'
 import { NOWHERE } from '../commands/execute/buffered-reply.ts'
 import { CommandBatch } from '../commands/execute/command-batch.ts'
@@ -44,8 +33,7 @@ import { InFlightRequestPool } from '../commands/execute/in-flight-request.ts'
 import { KeyBatch } from '../commands/execute/key-batch.ts'
 import { serveParts } from '../commands/execute/member-commands.ts'
 import { ClusterRedirects } from '../commands/execute/redirects.ts'
-import { ReplyBufferPool } from './reply-buffer-pool.ts'
-import type { RespStats } from './resp-stats.ts'
+import { ReplyWriter } from '../commands/reply-writer.ts'
 import { ScriptCache } from '../commands/scripts/script-cache.ts'
 import { ScriptRunner } from '../commands/scripts/script-runner.ts'
 import { scriptSession } from '../commands/scripts/script-session.ts'
@@ -59,7 +47,20 @@ import { RemoteReceivers } from '../commands/session/remote-receivers.ts'
 import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from '../commands/session/session.ts'
 import { SubscriberHandover } from '../commands/session/subscriber-handover.ts'
 import { SubscriptionReports } from '../commands/session/subscription-reports.ts'
-import { ReplyWriter } from '../commands/reply-writer.ts'
+import { COMMANDS } from '../commands/table/command-list.ts'
+import { CommandTable } from '../commands/table/command-table.ts'
+import { runId } from '../commands/table/server/cluster-replies.ts'
+import { REDIS_VERSION } from '../commands/table/server/connection.ts'
+import type { ClientMemory } from '../connections/client-memory.ts'
+import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
+import { RefusedConnections } from '../connections/refused-connections.ts'
+import { EVENT_READER, SharedReadBuffer } from '../connections/shared-read-buffer.ts'
+import { stopListening } from '../connections/stop-listening.ts'
+import { KeyWaiters } from '../requests/key-waiters.ts'
+import { LeaseReads } from '../requests/lease-reads.ts'
+import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
+import { ReplyBufferPool } from './reply-buffer-pool.ts'
+import type { RespStats } from './resp-stats.ts'
 
 export interface RespServerOptions {
   readonly access: AccessControl
@@ -166,6 +167,7 @@ export class RespServer {
   readonly #startedMs: number
   readonly #limits: ClientLimits
   readonly #pause: ClientPause
+  readonly #paused: CommandContext['paused'] = new Set()
   readonly #rateMeter = new RateMeter()
   #lastId: number
   #accepted = 0
@@ -182,6 +184,8 @@ export class RespServer {
     this.#limits = { maxClients: options.maxClients, idleTimeoutMs: options.idleTimeoutMs }
     const resume = (): void => {
       for (const connection of this.#connections.values()) connection.wake()
+      for (const client of this.#paused) client.proceed()
+      this.#paused.clear()
     }
     this.#pause = new ClientPause(options.clock, resume)
     this.#handover = new SubscriberHandover(options.cache, options.clock, {
@@ -228,6 +232,11 @@ export class RespServer {
     })
     this.#server = this.#buildServer(this.#context, options.tls)
     this.#clusterServer = this.#buildServer(this.#clusterContext, options.clusterTls)
+  }
+
+  /** For the HTTP server, whose commands share scripts, settings and statistics with these. */
+  get commands(): CommandContext {
+    return this.#context
   }
 
   /** Returns the port. Port 0 chooses a free one. Rejects if the port is in use. */
@@ -343,6 +352,7 @@ export class RespServer {
       table,
       atomic: this.#atomic,
       waiters: this.#waiters,
+      paused: this.#paused,
       logger,
       clientMemory,
       maxManyBytes: clientMemory.limits.connectionBytes,

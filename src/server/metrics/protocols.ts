@@ -43,11 +43,13 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/v1/ping',
   '/v1/readiness',
 ]
+/** Their commands are counted and timed as Redis commands. */
+const COMMAND_ROUTES: readonly HttpRoute[] = ['/', '/pipeline', '/multi-exec']
 const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) =>
   name.toLowerCase(),
 )
 /** A gRPC call of `watch` lasts as long as its client wants. */
-const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
+const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
 /** In seconds. */
 export const LATENCY_BOUNDS: readonly number[] = [
@@ -169,9 +171,12 @@ export function registerProtocolMetrics(
     () => read().http.brokenStreamsTotal,
   )
 
-  counter('resp_commands_total', 'Redis commands executed.', () => byLabel('command', read().resp.commandsTotal), [
-    'command',
-  ])
+  counter(
+    'resp_commands_total',
+    'Redis commands executed, also those sent over HTTP.',
+    () => byLabel('command', read().resp.commandsTotal),
+    ['command'],
+  )
   counter('resp_read_bytes_total', 'Bytes received from Redis clients.', () => read().resp.bytesInTotal)
   counter('resp_written_bytes_total', 'Bytes sent to Redis clients.', () => read().resp.bytesOutTotal)
   counter(

@@ -5,10 +5,14 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { HttpServer, type HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
+import { localCache } from '../../support/local-cache.ts'
+import { respClient } from '../../support/resp-server.ts'
 
+/** Without `commands`, Redis commands use a small cache of their own. */
 export function httpServer(options: Pick<HttpServerOptions, 'cache'> & Partial<HttpServerOptions>): HttpServer {
   return new HttpServer({
     access: accessWith(),
+    commands: options.commands ?? respClient({ cache: localCache({ maxMemoryBytes: 2 ** 20 }).cache }).commands,
     clock: new SystemClock(),
     logger: SILENT,
     observe: () => {},

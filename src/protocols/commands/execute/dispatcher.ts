@@ -18,25 +18,18 @@ import { isSharded } from '../../../model/slot.ts'
 import { storedKey } from '../../../model/stored-key.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
-import type {
-  Call,
-  DeferredReply,
-  ManyOperations,
-  OneOperation,
-  PlainAccess,
-  SavedOutcome,
-} from '../table/command.ts'
+import type { Parser } from '../../resp/wire/parser.ts'
+import { Arguments } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+import type { CommandTrace } from '../session/command-trace.ts'
+import type { Session } from '../session/session.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
+import type { Call, DeferredReply, ManyOperations, OneOperation, PlainAccess, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../table/outcome-reply.ts'
 import { denialOf } from '../table/permissions.ts'
-import type { CommandTrace } from '../session/command-trace.ts'
-import type { Session } from '../session/session.ts'
-import type { TrackedRead } from '../session/tracked-client.ts'
-import { Arguments } from '../arguments.ts'
-import type { Parser } from '../../resp/wire/parser.ts'
-import { ReplyError } from '../reply-error.ts'
-import type { ReplyWriter } from '../reply-writer.ts'
 import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 import { BlockedCommand, type WaitEnd } from './blocked-command.ts'
@@ -219,14 +212,14 @@ export class Dispatcher {
   }
 
   /**
-   * Replies with an error to a command that exceeds a limit. Returns false if the reply has to
-   * wait, as in `execute`.
+   * Replies with an error to a command that its protocol does not accept, for example because of a
+   * limit. Returns false if the reply has to wait, as in `execute`.
    */
-  refuse(error: string): boolean {
+  refuse(error: string, command: ResolvedCommand | null = null): boolean {
     if (!this.idle) return false
     this.#lastWasCheap = false
     this.#queue?.abort()
-    this.#session.answering = null
+    this.#session.answering = command
     this.#writerFor(this.#repliesOff()).error(error)
     this.#commandEnded()
     return true

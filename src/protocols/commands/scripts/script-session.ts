@@ -7,7 +7,7 @@ import { type RespServerState, Session, type SessionControl } from '../session/s
 
 const nothing = (): void => {}
 
-const NO_CONNECTION: SessionControl = {
+export const NO_CONNECTION: SessionControl = {
   room: null,
   multi: nothing,
   exec: nothing,

@@ -17,6 +17,7 @@ import type { ReplyWriter } from '../reply-writer.ts'
 import { LatencyMonitor } from './latency-monitor.ts'
 
 interface TracedClient {
+  readonly via: 'resp' | 'http'
   readonly address: string
   readonly database: number
   readonly name: string
@@ -91,7 +92,7 @@ export class CommandTrace {
       this.latency.add(command.row.flags.includes('fast') ? 'fast-command' : 'command', time, Math.round(durationMs))
     }
     this.requests.add({
-      protocol: 'resp',
+      protocol: client.via,
       command: command.name,
       key,
       args: args.count === 0 ? undefined : loggedArguments(command, args),

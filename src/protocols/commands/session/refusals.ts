@@ -38,14 +38,13 @@ export function describeRefusal(
   known: string,
   text: string,
   source: ErrorSource,
-): Omit<Refusal, 'clientAddress' | 'clientName'> {
+): Omit<Refusal, 'protocol' | 'clientAddress' | 'clientName'> {
   const [word = ''] = text.split(' ', 1)
   const code = CODES.has(word) ? word : 'ERR'
   const unknown = source === 'script' ? undefined : UNKNOWN.exec(text)?.[1]
   const name = unknown !== undefined && NAME.test(unknown) ? unknown.toLowerCase() : ''
   const command = [known, name].filter((part) => part !== '').join('|')
   return {
-    protocol: 'resp',
     command,
     isUnknown: unknown !== undefined || known === '',
     inScript: source === 'call',

@@ -216,6 +216,8 @@ export interface RespServerState {
 
 export class Session implements Requester, ErrorCounter {
   readonly id: number
+  /** The protocol over which the commands arrive. */
+  readonly via: 'resp' | 'http'
   /** `host:port` of the client, and of this member. */
   readonly address: string
   readonly localAddress: string
@@ -300,6 +302,8 @@ export class Session implements Requester, ErrorCounter {
 
   constructor(options: {
     readonly id: number
+    /** Default: `resp`. */
+    readonly via?: Session['via']
     readonly address: string
     readonly localAddress: string
     readonly local: boolean
@@ -308,6 +312,7 @@ export class Session implements Requester, ErrorCounter {
     readonly cache: Cache
   }) {
     this.id = options.id
+    this.via = options.via ?? 'resp'
     this.address = options.address
     this.localAddress = options.localAddress
     this.local = options.local
@@ -344,7 +349,7 @@ export class Session implements Requester, ErrorCounter {
 
   /** For the log of logins and refusals. */
   get client(): LoggedClient {
-    return { protocol: 'resp', address: this.address }
+    return { protocol: this.via, address: this.address }
   }
 
   countError(text: string, isOfScript: boolean): void {
@@ -355,6 +360,7 @@ export class Session implements Requester, ErrorCounter {
   reportRefusal(command: Session['answering'], text: string, source: ErrorSource): void {
     this.server.trace.requests.refusals.add({
       ...describeRefusal(command?.name ?? '', text, source),
+      protocol: this.via,
       clientAddress: this.address,
       clientName: this.name || this.libName,
     })

@@ -34,7 +34,7 @@ export function valueAsJson(entry: Entry): Buffer {
   if (entry.kind === ValueKind.Json) return entry.valueBytes()
   const out = reused
   out.reset()
-  appendStringValue(out, entry)
+  appendStringValue(out, entry.value, entry.valueStart, entry.valueEnd)
   return out.view()
 }
 
@@ -42,7 +42,10 @@ export function valueAsJson(entry: Entry): Buffer {
  * Whether the JSON form of a value is the value itself between quotes. False if it is not ASCII.
  */
 export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boolean {
-  if (kind === ValueKind.Json) return false
+  return kind !== ValueKind.Json && isPlain(value, valueStart, valueEnd)
+}
+
+function isPlain(value: Buffer, valueStart: number, valueEnd: number): boolean {
   let at = valueStart
   for (; at + BLOCK_BYTES <= valueEnd; at += BLOCK_BYTES) {
     value.copy(BLOCK, 0, at, at + BLOCK_BYTES)
@@ -91,14 +94,18 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
 export function appendValue(out: ByteWriter, entry: Entry): void {
   const { value, valueStart, valueEnd } = entry
   if (entry.kind === ValueKind.Json) out.raw(value, valueStart, valueEnd)
-  else if (isPlainString(entry)) out.u8(QUOTE).raw(value, valueStart, valueEnd).u8(QUOTE)
-  else appendStringValue(out, entry)
+  else appendBytes(out, value, valueStart, valueEnd)
+}
+
+/** Appends any bytes: as a string if they are UTF-8, otherwise as `{"$base64":"..."}`. */
+export function appendBytes(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
+  if (isPlain(bytes, start, end)) out.u8(QUOTE).raw(bytes, start, end).u8(QUOTE)
+  else appendStringValue(out, bytes, start, end)
 }
 
 /** Appends any value that is not JSON: escaped if it is UTF-8, otherwise in base64. */
-function appendStringValue(out: ByteWriter, entry: Entry): void {
-  const { value, valueStart, valueEnd } = entry
-  if (isUtf8(entry.valueBytes())) {
+function appendStringValue(out: ByteWriter, value: Buffer, valueStart: number, valueEnd: number): void {
+  if (isUtf8(value.subarray(valueStart, valueEnd))) {
     appendString(out, value, valueStart, valueEnd)
   } else {
     out

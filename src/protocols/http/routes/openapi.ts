@@ -1,15 +1,17 @@
 /** OpenAPI 3.1.0: generates the document at `/openapi.json` from the routes (see route.ts). */
 
 import { ERRORS, type ErrorCode, publicCode } from '../../../model/errors.ts'
+import { EACH_COMMAND } from '../../connections/client-login.ts'
 import { JSON_FORM } from '../request/media-type.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
-import type { Content, Route, RouteResponse } from './route.ts'
+import { type Content, REPLY, type Route, type RouteResponse } from './route.ts'
 
 const TAGS: readonly { readonly name: string; readonly description: string }[] = [
   { name: 'pairs', description: 'Keys with JSON values.' },
   { name: 'texts', description: 'Keys with values as plain bytes. The version of a value is its entity tag.' },
   { name: 'keys', description: 'A key and its value as a JSON object.' },
   { name: 'base64', description: 'Values as bytes in base64.' },
+  { name: 'commands', description: 'Redis commands, as in the REST API of Upstash.' },
   { name: 'probes', description: 'Liveness and readiness.' },
   { name: 'cluster', description: 'The members of the cluster.' },
   { name: 'console', description: 'The web console.' },
@@ -20,7 +22,7 @@ const DESCRIPTION = `A replicated in-memory cache. Every member serves every key
 
 All routes use the same keys. A key is UTF-8 text. A value is a string or JSON. Every \`GET\` route also supports \`HEAD\`, and every path supports \`OPTIONS\`.
 
-Errors have the form \`{"error":{"code","message"}}\`. A rejected request changed nothing, unless the error code says otherwise. \`POST /set\` can fail after it has stored some of the pairs; the response then lists the other keys.`
+Errors have the form \`{"error":{"code","message"}}\`, and \`{"error":"ERR ..."}\` for Redis commands. A rejected request changed nothing, unless the error code says otherwise. \`POST /set\` can fail after it has stored some of the pairs; the response then lists the other keys.`
 
 /** Errors of every route, because the request guard runs before routing. */
 const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID']
@@ -47,6 +49,23 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
     type: 'object',
     description: 'Keys and values.',
     additionalProperties: { $ref: '#/components/schemas/Json' },
+  },
+  Command: {
+    type: 'array',
+    description: 'The name of a Redis command and its arguments: strings, numbers or booleans.',
+    minItems: 1,
+    items: {},
+  },
+  Reply: {
+    type: 'object',
+    description: 'Has either `result` or `error`.',
+    properties: {
+      result: { description: 'A string, an integer, null, or an array of these.' },
+      error: {
+        description:
+          'The text of a Redis error, which begins with its code. An object as in `Error` if the request was refused before it reached its route.',
+      },
+    },
   },
   Error: {
     type: 'object',
@@ -154,7 +173,8 @@ function responsesOf(route: Route): Record<string, unknown> {
   for (const [status, codes] of errorsOf(route)) {
     const success = responses[status] as { description: string } | undefined
     const meanings = codes.map((code) => `\`${publicCode(code)}\`: ${ERRORS[code].meaning}`).join(' ')
-    responses[status] ??= { description: meanings, content: { [JSON_FORM]: errorContentOf(codes) } }
+    const content = errorContentOf(codes, route.permission === EACH_COMMAND)
+    responses[status] ??= { description: meanings, content: { [JSON_FORM]: content } }
     if (success !== undefined) success.description += ` ${meanings}`
   }
   return responses
@@ -195,10 +215,14 @@ function errorsOf(route: Route): Map<number, ErrorCode[]> {
   return byStatus
 }
 
-function errorContentOf(codes: readonly ErrorCode[]): Record<string, unknown> {
-  const examples = codes.map((code) => [
-    publicCode(code),
-    { value: { error: { code: publicCode(code), message: ERRORS[code].meaning } } },
-  ])
-  return { schema: { $ref: '#/components/schemas/Error' }, examples: Object.fromEntries(examples) }
+function errorContentOf(codes: readonly ErrorCode[], hasCommands: boolean): Record<string, unknown> {
+  const examples = codes.map((code) => {
+    const { resp, meaning } = ERRORS[code]
+    const error = hasCommands ? `${resp} ${meaning}` : { code: publicCode(code), message: meaning }
+    return [publicCode(code), { value: { error } }]
+  })
+  return {
+    schema: hasCommands ? REPLY : { $ref: '#/components/schemas/Error' },
+    examples: Object.fromEntries(examples),
+  }
 }

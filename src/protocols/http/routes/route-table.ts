@@ -3,6 +3,7 @@
 import type { ServedRoute } from '../exchange.ts'
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
+import { commandRoutes } from './command-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
 import { docsRoutes } from './docs-routes.ts'
 import { INVALIDATION_ROUTES } from './invalidation-routes.ts'
@@ -43,6 +44,7 @@ export class RouteTable {
       ...INVALIDATION_ROUTES,
       ...keysRoutes(parts),
       ...watchRoutes(parts),
+      ...commandRoutes(parts),
       ...probeRoutes(parts),
       ...clusterRoutes(parts),
       ...consoleRoutes(parts),

@@ -7,6 +7,7 @@
 
 import type { Cache } from '../../../cache/cache.ts'
 import type { ErrorCode } from '../../../model/errors.ts'
+import type { CommandContext } from '../../commands/command-context.ts'
 import type { Permission } from '../../connections/client-login.ts'
 import type { KeyWatches } from '../../requests/key-watches.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
@@ -75,6 +76,8 @@ export interface ReadyState {
 export interface RouteParts {
   /** `Exchange.cache` has the keys, as the user may use them. */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
+  /** For the routes of Redis commands. */
+  readonly commands: CommandContext
   readonly leases: Pick<LeaseReads, 'read'>
   readonly watches: Pick<KeyWatches, 'start'>
   readonly ready: () => ReadyState
@@ -106,6 +109,8 @@ export const BODY_ERRORS: readonly ErrorCode[] = [
 /** References to schemas that openapi.ts defines. */
 export const ANY_JSON: Schema = { $ref: '#/components/schemas/Json' }
 export const BINARY: Schema = { type: 'string', format: 'binary' }
+export const COMMAND: Schema = { $ref: '#/components/schemas/Command' }
+export const REPLY: Schema = { $ref: '#/components/schemas/Reply' }
 export const PAIRS: Schema = { $ref: '#/components/schemas/Pairs' }
 
 /** Returns the `Allow` header for these methods. */

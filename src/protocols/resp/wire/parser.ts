@@ -18,7 +18,7 @@
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
-import { Arguments } from '../../commands/arguments.ts'
+import { Arguments, argumentTooLong, MAX_ARGUMENTS } from '../../commands/arguments.ts'
 import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
 
@@ -39,7 +39,6 @@ export const MALFORMED = 2
 /** An HTTP request. No command is called POST or `Host:`. */
 export const CROSS_PROTOCOL = 3
 
-const MAX_ARGUMENTS = 1024 * 1024
 /**
  * Limit for all arguments of a command that is skipped. It is the limit of Redis for one argument.
  */
@@ -306,7 +305,7 @@ export class Parser {
   #checkLongArgument(length: number): void {
     const { maxBulkBytes, maxPayloadBytes = maxBulkBytes } = this.#limits
     if (this.args.count !== PAYLOAD_AT || !this.args.is(0, 'RESTORE'))
-      this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
+      this.#refuse(argumentTooLong(length, maxBulkBytes))
     else if (length > maxPayloadBytes)
       this.#refuse(`the payload has ${length} bytes, over the limit of ${maxPayloadBytes}`)
   }

@@ -1,0 +1,255 @@
+/**
+ * Command client: executes the Redis commands of HTTP requests, with the dispatcher that also
+ * serves RESP connections. So commands, permissions, limits and statistics exist only once.
+ *
+ * An HTTP connection has one client for all its requests. Each request sets the user and the
+ * settings of the session anew, and commands that would leave other state behind are refused.
+ *
+ * A transaction is executed as MULTI, its commands, and EXEC. An error before EXEC ends it, and
+ * becomes the response.
+ */
+import { isSameMachine, type User } from '../../../access/index.ts'
+import type { AckMode } from '../../../cache/operation.ts'
+import { formatAddress } from '../../../lib/address.ts'
+import { TimeSlice } from '../../../lib/time-slice.ts'
+import { type Arguments, argumentsOf } from '../../commands/arguments.ts'
+import type { CommandContext } from '../../commands/command-context.ts'
+import { Dispatcher } from '../../commands/execute/dispatcher.ts'
+import type { Output } from '../../commands/execute/pipeline.ts'
+import type { ReplyWriter } from '../../commands/reply-writer.ts'
+import { NO_CONNECTION } from '../../commands/scripts/script-session.ts'
+import { Session, type SessionControl } from '../../commands/session/session.ts'
+import type { ClientAccount } from '../../connections/client-memory.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import type { HttpConnection } from '../connection.ts'
+import type { Exchange } from '../exchange.ts'
+import { CommandReader } from './command-reader.ts'
+import { CommandResponse, type RequestKind } from './command-response.ts'
+import { connectionRefusalOf } from './connection-commands.ts'
+
+/** What a request chooses for all its commands. */
+export interface RequestSettings {
+  readonly user: User
+  readonly database: number
+  readonly ack: AckMode
+  readonly maxStaleMs: number
+  readonly isBase64: boolean
+}
+
+/**
+ * - `idle`: no request is being served.
+ * - `commands`: executes the commands of the body.
+ * - `multi`, `queueing`, `exec`: the steps of a transaction.
+ * - `replies`: no further command begins.
+ */
+type State = 'idle' | 'commands' | 'multi' | 'queueing' | 'exec' | 'replies' | 'closed'
+
+const MULTI = argumentsOf([Buffer.from('MULTI')])
+const EXEC = argumentsOf([Buffer.from('EXEC')])
+const MAX_NAME_CHARS = 100
+
+export class CommandClient implements Output {
+  readonly source: CommandReader
+  readonly account: ClientAccount
+  readonly room: Room
+  readonly #context: CommandContext
+  readonly #connection: HttpConnection
+  readonly #session: Session
+  readonly #dispatcher: Dispatcher
+  readonly #response: CommandResponse
+  readonly #timeSlice: TimeSlice
+  #state: State = 'idle'
+  /** The command in `source` has been read, and has to wait. */
+  #commandWaiting = false
+  #working = false
+  #scheduled = false
+  /** The time slice is over. Execution continues in the next event-loop turn. */
+  #yielded = false
+
+  constructor(context: CommandContext, exchange: Exchange) {
+    const { connection } = exchange
+    const { remoteAddress, remotePort = 0, localAddress, localPort = 0 } = connection.socket
+    const { maxKeyBytes, maxValueBytes } = context.cache.limits
+    this.#context = context
+    this.#connection = connection
+    this.source = new CommandReader(Math.max(maxKeyBytes, maxValueBytes))
+    this.account = connection.account
+    this.room = this.account.newRoom()
+    this.#timeSlice = new TimeSlice(context.server.clock)
+    this.#session = new Session({
+      id: 0,
+      via: 'http',
+      address: formatAddress(remoteAddress ?? '?', remotePort),
+      localAddress: formatAddress(localAddress ?? '?', localPort),
+      local: isSameMachine(remoteAddress, localAddress),
+      server: context.server,
+      control: this.#buildControl(),
+      cache: context.cache,
+    })
+    this.#session.name = connection.name.slice(0, MAX_NAME_CHARS)
+    this.#dispatcher = new Dispatcher(this.#session, this, context)
+    this.#response = new CommandResponse(exchange, this.#session, this.#work)
+    connection.onGone = () => this.#onGone()
+    if (connection.gone) this.#onGone()
+  }
+
+  /** Executes the commands in `body` and responds, now or later. Throws `BODY_INVALID`. */
+  serve(kind: RequestKind, body: Buffer, settings: RequestSettings): void {
+    if (this.#state === 'closed') return
+    this.source.open(body, kind !== 'command')
+    const session = this.#session
+    session.user = settings.user
+    session.ack = settings.ack
+    session.maxStaleMs = settings.maxStaleMs
+    if (session.database !== settings.database) session.select(settings.database)
+    this.#dispatcher.refresh()
+    this.#response.open(kind, settings.isBase64)
+    this.#state = kind === 'transaction' ? 'multi' : 'commands'
+    this.#work()
+  }
+
+  reply(): ReplyWriter {
+    return this.#response.writer
+  }
+
+  replied(room: Room): void {
+    if (!room.isTaken) return
+    this.#reportMemory()
+    room.release()
+  }
+
+  proceed(): void {
+    if (this.#working || this.#scheduled) return
+    this.#scheduled = true
+    process.nextTick(() => {
+      this.#scheduled = false
+      this.#work()
+    })
+  }
+
+  #buildControl(): SessionControl {
+    const client = this
+    return {
+      ...NO_CONNECTION,
+      room: this.room,
+      multi: () => this.#dispatcher.multi(),
+      exec: () => this.#dispatcher.exec(),
+      fail: (error) => this.#connection.fail(error),
+      get inTransaction() {
+        return client.#dispatcher.inTransaction
+      },
+    }
+  }
+
+  get #isServing(): boolean {
+    return this.#state !== 'idle' && this.#state !== 'closed'
+  }
+
+  /** Executes as many commands as possible, and sends what is due. */
+  readonly #work = (): void => {
+    if (this.#working || !this.#isServing) return
+    const { commandStats, server } = this.#context
+    this.#working = true
+    const measured = commandStats.begin()
+    this.#timeSlice.begin(measured ? commandStats.startedMs : server.clock.now())
+    try {
+      try {
+        this.#execute()
+      } finally {
+        if (measured) commandStats.end()
+      }
+      if (this.#isServing) this.#respond()
+    } catch (error) {
+      this.#session.barrier.fail(error)
+    }
+    this.#working = false
+  }
+
+  #execute(): void {
+    while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
+      if (!this.#step()) {
+        // With no command in progress, the reason is a pause of all clients.
+        if (this.#dispatcher.idle) this.#context.paused.add(this)
+        return
+      }
+      if (this.source.remaining === 0) continue
+      if (this.#dispatcher.plain ? this.#timeSlice.over() : this.#timeSlice.overNow()) this.#yield()
+    }
+  }
+
+  /** Whether a further command has to begin. Changes the state after the last one of the body. */
+  #hasCommand(): boolean {
+    if (this.source.remaining === 0 && !this.#commandWaiting) {
+      if (this.#state === 'commands') this.#state = 'replies'
+      else if (this.#state === 'queueing') this.#state = 'exec'
+    }
+    return this.#isServing && this.#state !== 'replies'
+  }
+
+  /** Begins the next command. Returns false if it has to wait. */
+  #step(): boolean {
+    const state = this.#state
+    const hasBegun =
+      state === 'multi' || state === 'exec'
+        ? this.#dispatcher.execute(state === 'multi' ? MULTI : EXEC)
+        : this.#beginFromBody()
+    if (!hasBegun || this.#state === 'closed' || state === 'commands') return hasBegun
+    if (state === 'exec') this.#state = 'replies'
+    else if (this.#response.dropSuccess()) this.#state = 'queueing'
+    else {
+      this.#dispatcher.discard()
+      this.#state = 'replies'
+    }
+    return true
+  }
+
+  #beginFromBody(): boolean {
+    const { source } = this
+    if (!this.#commandWaiting) source.next()
+    const hasBegun = source.refusal === null ? this.#begin(source.args) : this.#dispatcher.refuse(source.refusal)
+    this.#commandWaiting = !hasBegun
+    return hasBegun
+  }
+
+  #begin(args: Arguments): boolean {
+    const command = this.#context.table.find(args)
+    const refusal = command === undefined ? null : connectionRefusalOf(command, args)
+    return refusal === null ? this.#dispatcher.execute(args) : this.#dispatcher.refuse(refusal, command)
+  }
+
+  #yield(): void {
+    this.#yielded = true
+    this.#context.server.clock.soon(() => {
+      this.#yielded = false
+      this.#work()
+    })
+  }
+
+  #respond(): void {
+    const hasAllReplies = this.#state === 'replies' && this.#dispatcher.idle
+    if (hasAllReplies) {
+      this.source.close()
+      this.#dispatcher.release()
+      this.#connection.heldInputBytes = 0
+    }
+    if (!this.#response.send(hasAllReplies)) this.#reportMemory()
+    else if (this.#state !== 'closed') this.#state = 'idle'
+  }
+
+  /** The body counts already, so queued commands count only as far as they are larger. */
+  #reportMemory(): void {
+    const connection = this.#connection
+    connection.heldInputBytes = Math.max(0, this.#dispatcher.heldBytes - this.source.bodyBytes)
+    connection.heldOutputBytes = this.#response.bytes
+    connection.reportMemory()
+  }
+
+  /** A client that has only closed its side still gets its response. */
+  #onGone(): void {
+    this.#session.gone = true
+    if (!this.#connection.isClosed) return
+    this.#state = 'closed'
+    this.#dispatcher.close()
+    this.#context.paused.delete(this)
+  }
+}

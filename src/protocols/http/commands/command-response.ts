@@ -1,0 +1,133 @@
+/**
+ * Command response: collects the replies of one request in RESP, and sends them as JSON.
+ *
+ * A short response is sent as a whole. A long one is streamed in parts, and the next part is
+ * encoded when the socket has accepted the previous one. Replies that wait here count as output of
+ * the connection, so the budget of all clients covers them as it covers a RESP socket.
+ */
+import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
+import { ByteWriter } from '../../../lib/bytes.ts'
+import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../commands/reply-writer.ts'
+import type { Exchange, ResponseStream } from '../exchange.ts'
+import { JSON_TYPE } from '../request/media-type.ts'
+import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
+
+/** What a request contains. */
+export type RequestKind = 'command' | 'pipeline' | 'transaction'
+
+/** A part of a streamed response ends with the value that reaches this size. */
+const PART_BYTES = SMALL_RESULT_BYTES
+const SLAB_BYTES = 1024
+/** An idle connection keeps no larger buffer. */
+const MAX_KEPT_BYTES = 4096
+const LF = 0x0a
+
+/** Shared by all responses: it is filled and sent within one call. */
+const part = new ByteWriter()
+
+export class CommandResponse implements ReplySink {
+  readonly errors: ErrorCounter
+  readonly writer = new ReplyWriter(this, SLAB_BYTES)
+  readonly #exchange: Exchange
+  readonly #proceed: () => void
+  readonly #encoder = new ReplyEncoder()
+  #replies = new ByteWriter()
+  /** The replies before this position have been sent. */
+  #sentTo = 0
+  #kind: RequestKind = 'command'
+  #isBase64 = false
+  #stream: ResponseStream | null = null
+  /** The socket has not accepted the last part yet. */
+  #isSending = false
+
+  /** `proceed` is called when `send` can continue. */
+  constructor(exchange: Exchange, errors: ErrorCounter, proceed: () => void) {
+    this.#exchange = exchange
+    this.errors = errors
+    this.#proceed = proceed
+  }
+
+  open(kind: RequestKind, isBase64: boolean): void {
+    this.#kind = kind
+    this.#isBase64 = isBase64
+  }
+
+  /** Memory of the replies. */
+  get bytes(): number {
+    return this.#replies.length + this.writer.length
+  }
+
+  /** No command may begin until the client has read more. */
+  get isFull(): boolean {
+    return this.#isSending || this.bytes >= PART_BYTES
+  }
+
+  take(buffer: Buffer, end: number): boolean {
+    this.#replies.raw(buffer, 0, end)
+    return true
+  }
+
+  /** Removes the only reply unless it is an error. Returns whether it was removed. */
+  dropSuccess(): boolean {
+    this.writer.flush()
+    if (isErrorReply(this.#replies.buffer)) return false
+    this.#replies.reset()
+    return true
+  }
+
+  /**
+   * Sends the next part if one is due. `hasAllReplies`: no command remains. Returns true if the
+   * response has ended.
+   */
+  send(hasAllReplies: boolean): boolean {
+    if (this.#isSending || !(hasAllReplies || this.isFull)) return false
+    this.writer.flush()
+    const replies = this.#replies
+    const status = this.#stream === null ? this.#begin() : 200
+    part.reset()
+    this.#sentTo = this.#encoder.encode(replies.buffer, this.#sentTo, replies.length, part, PART_BYTES)
+    if (this.#sentTo === replies.length) {
+      replies.recycle()
+      this.#sentTo = 0
+    }
+    const isLast = hasAllReplies && replies.length === 0
+    if (isLast) this.#encoder.close(part)
+    this.#write(status, isLast)
+    part.recycle()
+    if (isLast && replies.capacity > MAX_KEPT_BYTES) this.#replies = new ByteWriter()
+    return isLast
+  }
+
+  /** Returns the status. */
+  #begin(): number {
+    const { buffer } = this.#replies
+    const hasFailed = this.#kind !== 'pipeline' && isErrorReply(buffer)
+    this.#encoder.open(this.#kind !== 'command' && !hasFailed, this.#isBase64)
+    // The elements of the reply to EXEC are the replies of the response.
+    if (this.#kind === 'transaction' && !hasFailed) this.#sentTo = buffer.indexOf(LF) + 1
+    return hasFailed ? 400 : 200
+  }
+
+  #write(status: number, isLast: boolean): void {
+    const exchange = this.#exchange
+    const { connection } = exchange
+    connection.heldOutputBytes = this.#replies.length
+    // The replies have had room, so their longer JSON must not be a reason to close the connection.
+    if (part.length > SMALL_RESULT_BYTES) connection.room.collected(part.length)
+    if (isLast && this.#stream === null) {
+      exchange.send(status, JSON_TYPE, part.view())
+      return
+    }
+    const stream = this.#stream ?? exchange.beginStream(JSON_TYPE)
+    this.#stream = isLast ? null : stream
+    this.#isSending = !isLast
+    stream.write(part.view(), isLast ? undefined : this.#onSent)
+    connection.room.release()
+    if (isLast) stream.endStream()
+  }
+
+  readonly #onSent = (): void => {
+    this.#isSending = false
+    this.#proceed()
+  }
+}
