@@ -5,7 +5,9 @@
  * keys, and each `redis.call` returns at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own. In a database that is not sharded, every
  * script is an atomic request at the primary, on any key. One that lists keys may pause there,
- * while the other requests of these databases wait (`scripting/exclusive-run.ts`).
+ * while the other requests of these databases wait (`scripting/exclusive-run.ts`). In other
+ * databases, SCAN needs all members. So a script with keys whose first command is SCAN begins again
+ * like a script without keys.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
@@ -24,12 +26,7 @@ import {
   type ScriptInput,
 } from '../../../scripting/index.ts'
 import { checkChannel } from '../table/arguments/name-argument.ts'
-import {
-  type CommandTable,
-  type ResolvedCommand,
-  resolveCommand,
-  UnknownCommandError,
-} from '../table/command-table.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, writeCacheError } from '../table/outcome-reply.ts'
 import { type Denial, denialOf } from '../table/permissions.ts'
@@ -70,6 +67,8 @@ interface Atomic {
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** The script runs at the primary of all keys of its database. */
   readonly hasDatabase: boolean
+  /** The script has called a command. */
+  hasCalled: boolean
   /** `null` unless the script may run several times. */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -125,6 +124,9 @@ const NOT_LOCAL =
   'declare it in KEYS, or add the database to the option unshardedDatabases'
 const WAITS =
   'ERR This Redis command waits for other members and is not allowed from script with keys or in an unsharded database'
+/** Ends an atomic script before it has had any effect. Only a transaction shows this error. */
+const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
+const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
 /** Messages that follow the writes are sent in one turn, and the time limit does not cover it. */
 const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
 /** A message counts as this much more than its length. */
@@ -292,7 +294,8 @@ export class ScriptRunner implements Scripts {
       },
       done: (error) => {
         runEffects(effects, error)
-        done(error === null ? reply : errorText(error, Op.Get))
+        if (error === null && reply.equals(SCANS_FIRST_REPLY)) this.#runInSlices(session, input, readOnly, done)
+        else done(error === null ? reply : errorText(error, Op.Get))
       },
     })
   }
@@ -405,7 +408,7 @@ export class ScriptRunner implements Scripts {
     const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
     const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
     const hasDatabase = !isSharded(unit.database) && !mayRepeat
-    return { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, repeats }
+    return { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, hasCalled: false, repeats }
   }
 
   /**
@@ -423,11 +426,15 @@ export class ScriptRunner implements Scripts {
 
   /** Executes a command of an atomic script. */
   #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
+    const atomic = context.atomic as Atomic
+    if (!atomic.hasCalled && isSharded(context.session.database) && args.is(0, 'SCAN'))
+      throw new ReplyError(SCANS_FIRST)
+    atomic.hasCalled = true
     let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
     })
-    const repeats = context.atomic?.repeats ?? null
+    const { repeats } = atomic
     if (result !== null && repeats !== null && args.is(0, 'TIME')) {
       repeats.times[repeats.timesRead] ??= Buffer.from(result)
       return repeats.times[repeats.timesRead++] as Buffer

@@ -8,6 +8,7 @@ import { CacheCluster } from '../../../cache/cache-cluster.ts'
 import { accessWith } from '../../../support/access.ts'
 import { type Argument, RawClient } from '../../../support/raw-resp.ts'
 import { respClient } from '../../../support/resp-server.ts'
+import { SimulatedResp } from '../../../support/simulated-resp.ts'
 import { fullCache, serversOf } from '../../resp/harness.ts'
 
 const UNLOCK = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
@@ -314,5 +315,27 @@ test('members: each knows the scripts of the others', () =>
     await b('SCRIPT', 'FLUSH')
     assert.match(await a('EVALSHA', second, '0'), /^-NOSCRIPT/)
   }))
+
+const DELETE_MATCHES = `local at = '0'
+repeat
+  local page = redis.call('SCAN', at, 'MATCH', KEYS[1])
+  for _, key in ipairs(page[2]) do redis.call('DEL', key) end
+  at = page[1]
+until at == '0'`
+
+test('members: a script with keys can scan only if SCAN is its first command', async () => {
+  const members = new SimulatedResp({ nodes: 3, seed: 1 })
+  try {
+    for (const name of members.names) {
+      const say = await members.connect(name)
+      await say('MSET old:1 1 old:2 1 old:3 1 old:4 1 new 1')
+      assert.match(await say('EVAL', `redis.call('GET', KEYS[1]) ${DELETE_MATCHES}`, '1', 'old:*'), /waits for other/)
+      assert.is(await say('EVAL', DELETE_MATCHES, '1', 'old:*'), '$-1')
+      assert.is(await say('KEYS *'), '*1 $3 new')
+    }
+  } finally {
+    await members.close()
+  }
+})
 
 test.run()
