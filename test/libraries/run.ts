@@ -22,8 +22,7 @@ import manifest from '../../src/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
 import { reportSkip } from '../support/skip.ts'
 import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'
-
-type Command = readonly [program: string, ...args: string[]]
+import { type Command, UPSTASH_FOR_NODE, UPSTASH_FOR_PYTHON, upstashVariables } from './upstash/programs.ts'
 
 type Application = (programs: Programs) => Promise<void>
 
@@ -34,6 +33,8 @@ interface Ecosystem {
   readonly install: readonly [Command, ...Command[]]
   /** The last argument is a file in the folder `examples`. */
   readonly example?: Command
+  /** Where the example finds its libraries. Default: `examples`. */
+  readonly exampleFolder?: string
   readonly tests?: Tests
   /** Checks of the applications in `examples`. They run against three members only. */
   readonly applications?: readonly Application[]
@@ -81,6 +82,20 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
       passed: /^ok /gm,
       failed: /^not ok /gm,
     },
+  },
+  {
+    name: 'Upstash for Node.js',
+    lockFile: 'upstash/package-lock.json',
+    install: UPSTASH_FOR_NODE.install,
+    example: [process.execPath, 'upstash.mjs'],
+    exampleFolder: 'upstash',
+    tests: { command: UPSTASH_FOR_NODE.tests, passed: /^ok /gm, failed: /^not ok /gm },
+  },
+  {
+    name: 'Upstash for Python',
+    lockFile: 'upstash/requirements.txt',
+    install: UPSTASH_FOR_PYTHON.install,
+    tests: { command: UPSTASH_FOR_PYTHON.tests, passed: /\.\.\. ok$/gm, failed: /\.\.\. (?:FAIL|ERROR)$/gm },
   },
   {
     name: 'Go',
@@ -138,14 +153,18 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
     const members = [...processes.members.values()]
     const service = await openService(members.map(({ respPort }) => respPort))
     const { port } = service.address() as AddressInfo
-    for (const { name, example, tests, applications = [] } of ready) {
-      if (example !== undefined) await testExample(name, example, members, port)
-      if (tests !== undefined) await test(name, tests, names.length, port)
+    const httpService = await openService(members.map(({ url }) => Number(new URL(url).port)))
+    const httpUrl = `http://127.0.0.1:${(httpService.address() as AddressInfo).port}`
+    const variables = { REDIS_PORT: String(port), ...upstashVariables(httpUrl) }
+    for (const { name, example, exampleFolder = 'examples', tests, applications = [] } of ready) {
+      if (example !== undefined) await testExample(name, example, exampleFolder, members, port)
+      if (tests !== undefined) await test(name, tests, names.length, variables)
       if (members.length === 3)
         for (const check of applications) await testApplication(check, new Programs(CACHE, members, port))
     }
     await testPatterns(members, port)
     service.close()
+    httpService.close()
   } finally {
     await processes.close()
   }
@@ -183,14 +202,21 @@ async function install({ name, lockFile, install }: Ecosystem): Promise<boolean>
 }
 
 /** Runs the example with the ports of the members, and compares its output with its comments. */
-async function testExample(name: string, example: Command, members: readonly Process[], port: number): Promise<void> {
+async function testExample(
+  name: string,
+  example: Command,
+  folder: string,
+  members: readonly Process[],
+  port: number,
+): Promise<void> {
   const url = (members[0] as Process).url
   await fetch(`${url}/flush`, { method: 'POST' })
   const file = example.at(-1) as string
   const program = readFileSync(`${ROOT}/examples/${file}`, 'utf8')
-  mkdirSync(`${CACHE}/examples`, { recursive: true })
-  writeFileSync(`${CACHE}/examples/${file}`, program.replaceAll('6379', String(port)).replaceAll('localhost:8080', url))
-  const { succeeded, output } = await run([...example.slice(0, -1), `examples/${file}`] as unknown as Command)
+  mkdirSync(`${CACHE}/${folder}`, { recursive: true })
+  const adapted = program.replaceAll('6379', String(port)).replaceAll('localhost:8080', new URL(url).host)
+  writeFileSync(`${CACHE}/${folder}/${file}`, adapted)
+  const { succeeded, output } = await run([...example.slice(0, -1), `${folder}/${file}`] as unknown as Command)
   const printed = output.replace(/^SLF4J.*$/gm, '').replace(/\s/g, '')
   const promised = [...program.matchAll(/(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
   const isRight = succeeded && printed === promised.replace(/\s/g, '')
@@ -244,10 +270,10 @@ function debianPackages(file: string): Command {
   return ['apt-get', 'install', '--yes', '--no-install-recommends', ...packages]
 }
 
-async function test(name: string, tests: Tests, members: number, port: number): Promise<void> {
+async function test(name: string, tests: Tests, members: number, variables: NodeJS.ProcessEnv): Promise<void> {
   const startedMs = performance.now()
   cpSync(SOURCE, CACHE, { recursive: true })
-  const { succeeded, output } = await run(tests.command, port)
+  const { succeeded, output } = await run(tests.command, variables)
   const passed = output.match(tests.passed)?.length ?? 0
   const failed = output.match(tests.failed)?.length ?? 0
   total.passed += passed
@@ -259,8 +285,11 @@ async function test(name: string, tests: Tests, members: number, port: number): 
 }
 
 /** Runs a command in the cache folder and returns all that it prints. */
-async function run([program, ...args]: Command, port: number = 0): Promise<{ succeeded: boolean; output: string }> {
-  const env = { ...process.env, REDIS_PORT: String(port) }
+async function run(
+  [program, ...args]: Command,
+  variables: NodeJS.ProcessEnv = {},
+): Promise<{ succeeded: boolean; output: string }> {
+  const env = { ...process.env, ...variables }
   const child = spawn(program, args, { cwd: CACHE, env, stdio: ['ignore', 'pipe', 'pipe'], timeout: TIMEOUT_MS })
   const [[status], ...output] = await Promise.all([once(child, 'close'), text(child.stdout), text(child.stderr)])
   return { succeeded: status === 0, output: output.join('') }
