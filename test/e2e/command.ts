@@ -7,6 +7,9 @@ export interface CommandOptions {
   readonly timeoutMs?: number
   readonly input?: string
   readonly signal?: AbortSignal
+  readonly cwd?: string
+  /** Added to the environment. */
+  readonly variables?: NodeJS.ProcessEnv
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000
@@ -15,9 +18,14 @@ const SHOWN = 4_000
 
 /** Runs a program and returns its standard output. */
 export async function run(command: string, args: readonly string[], options: CommandOptions = {}): Promise<string> {
-  const { timeoutMs = DEFAULT_TIMEOUT_MS, input = '', signal } = options
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, input = '', signal, cwd, variables } = options
   const deadline = AbortSignal.timeout(timeoutMs)
-  const child = spawn(command, args, { stdio: 'pipe', signal: signal ? AbortSignal.any([signal, deadline]) : deadline })
+  const child = spawn(command, args, {
+    stdio: 'pipe',
+    cwd,
+    env: { ...process.env, ...variables },
+    signal: signal ? AbortSignal.any([signal, deadline]) : deadline,
+  })
   const what = [command, ...args].join(' ')
   child.stdin.on('error', () => undefined).end(input)
   const [output, errors, ending] = await Promise.all([text(child.stdout), text(child.stderr), ended(child)])

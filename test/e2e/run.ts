@@ -37,6 +37,7 @@ import { secured } from './scenarios/security.ts'
 import { installedAsSubchart } from './scenarios/subchart.ts'
 import { twoReleases } from './scenarios/two-releases.ts'
 import { badImage, upgradedValues, upgradedVersion } from './scenarios/upgrade.ts'
+import { rolledUnderUpstashClients } from './scenarios/upstash.ts'
 import { allKilledWithVolumes, backupRestored, volumesAdded } from './scenarios/volumes.ts'
 import { readSettings, type Settings } from './settings.ts'
 
@@ -59,6 +60,7 @@ const SCENARIOS: readonly Scenario[] = [
   rolledWhenFull,
   resized,
   rolledWithReplicaReads,
+  rolledUnderUpstashClients,
   rolledOnTheList,
   keysWritten,
   rolledOnManyKeys,
