@@ -28,7 +28,7 @@ export interface RespLoad {
 
 export interface HttpLoad {
   readonly path: string
-  /** A file with one path per line, used in turn instead of `path`. */
+  /** A file with one path per line, used in turn instead of `path`. See paths.lua. */
   readonly pathsFile?: string
   /** Lines such as `Accept: text/plain`. */
   readonly headers?: readonly string[]

@@ -7,7 +7,7 @@
  * `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
  * latency, cluster, failover, stop, patience, unsharded, collections, sizes, invalidation, near,
- * console, scale, aside, deployments, kubernetes and scenarios.
+ * console, scale, aside, commands, deployments, kubernetes and scenarios.
  * `--report FILE` is the input of the last two.
  * `--traces FOLDER` has further traces for `misses` and `full`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
@@ -24,6 +24,7 @@ import { measureUnsharded } from './cluster/unsharded.ts'
 import { measureDeployments } from './deployments.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
+import { measureHttpCommands } from './http-commands.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
@@ -72,6 +73,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     const rival = installed.has('go') ? await goServer() : null
     const ceiling = installed.has('nginx') ? nginx(JSON.stringify(HTTP_VALUE)) : null
     return measureHttp(plan, { jackdaw: jackdaw('http'), rival, ceiling }, notes)
+  },
+
+  async commands(plan) {
+    return has('wrk') ? measureHttpCommands(plan, jackdaw('http')) : null
   },
 
   memory(plan) {
@@ -179,6 +184,7 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
+  'bench commands': { page: 'docs/reference/http-commands.md', names: ['commands'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench deployments': { page: MAIN_PAGE, names: ['deployments'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
