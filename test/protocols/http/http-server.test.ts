@@ -298,7 +298,7 @@ test('unknown paths are 404, and known ones list their methods', async ({ port }
     ['GET', '/set', 'POST, OPTIONS'],
     ['HEAD', '/set', 'POST, OPTIONS'],
     ['PUT', '/set?ttl=1', 'POST, OPTIONS'],
-    ['POST', '/', 'GET, HEAD, OPTIONS'],
+    ['PUT', '/', 'GET, HEAD, POST, OPTIONS'],
     ['DELETE', '/get/a', 'GET, HEAD, OPTIONS'],
     ['POST', '/search?prefix=a', 'GET, HEAD, OPTIONS'],
     ['PATCH', '/get/a/b', 'GET, HEAD, OPTIONS'],
