@@ -3,12 +3,12 @@
  * of the other parts of the member.
  */
 import type { KeyWaiters } from '../requests/key-waiters.ts'
-import { REDIS_VERSION } from './table/server/connection.ts'
 import type { RespStats } from '../resp/resp-stats.ts'
 import type { CommandErrors, ErrorStats } from './session/error-stats.ts'
 import { mergeSections } from './session/info.ts'
 import type { KeyTracking } from './session/key-tracking.ts'
 import type { CommandTimes, InfoSection } from './session/session.ts'
+import { REDIS_VERSION } from './table/server/connection.ts'
 
 export interface ServerFacts {
   readonly version: string

@@ -1,8 +1,8 @@
 /** The pool of reply slabs. Replies leave at the end of the turn, or when all slabs are in use. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type BufferUser, ReplyBufferPool } from '../../../src/protocols/resp/reply-buffer-pool.ts'
 import type { ReplySink, ReplyWriter } from '../../../src/protocols/commands/reply-writer.ts'
+import { type BufferUser, ReplyBufferPool } from '../../../src/protocols/resp/reply-buffer-pool.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 
 const test = suite('resp: writer pool')

@@ -334,7 +334,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
     rewrites: [
-      { file: 'protocols/commands/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' },
+      {
+        file: 'protocols/commands/session/tracked-client.ts',
+        find: 'if (read.changed.size > 0)',
+        replace: 'if (false)',
+      },
     ],
     seed: 8,
   },

@@ -3,12 +3,13 @@
  * permissions of the user, the state of the connection, and the number of arguments. Each check
  * throws a `ReplyError`.
  */
+
+import type { Arguments } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { Session } from '../session/session.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../table/permissions.ts'
-import type { Session } from '../session/session.ts'
-import type { Arguments } from '../arguments.ts'
-import { ReplyError } from '../reply-error.ts'
 
 /** Limit for the arguments of a command without operations on keys. */
 const MAX_DIRECT_ARGUMENTS = 16_384

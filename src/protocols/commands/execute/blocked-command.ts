@@ -8,9 +8,9 @@ import { CacheError } from '../../../model/errors.ts'
 import { slotIn } from '../../../model/slot.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
+import { Arguments } from '../arguments.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../table/builders.ts'
 import { keyAfter } from '../table/key-positions.ts'
-import { Arguments } from '../arguments.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))

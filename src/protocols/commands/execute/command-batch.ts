@@ -9,12 +9,12 @@
 import type { User } from '../../../access/index.ts'
 import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../../cache/operation.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
-import type { CommandTable, ResolvedCommand } from '../table/command-table.ts'
-import { denialOf } from '../table/permissions.ts'
-import { Arguments } from '../arguments.ts'
 import { argument, type BatchLimits, type OperationParser } from '../../resp/wire/batch-parser.ts'
 import type { Parser } from '../../resp/wire/parser.ts'
+import { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
+import type { CommandTable, ResolvedCommand } from '../table/command-table.ts'
+import { denialOf } from '../table/permissions.ts'
 
 /** Commands with more arguments or bytes are executed on their own. */
 const MAX_ARGUMENTS = 99

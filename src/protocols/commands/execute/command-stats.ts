@@ -7,8 +7,8 @@
  * comes later is measured by itself.
  */
 import type { Clock } from '../../../lib/clock.ts'
-import type { ResolvedCommand } from '../table/command-table.ts'
 import type { CommandTimes } from '../session/session.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
 
 /** `times` calls of a command took `seconds` each. */
 export type ObserveRespCommand = (command: string, seconds: number, times: number) => void

@@ -12,10 +12,10 @@ import { clientKey, PREFIX_BYTES } from '../../../model/stored-key.ts'
 import { Timing } from '../../../model/timing.ts'
 import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
 import type { Room } from '../../connections/room-queue.ts'
-import type { ResolvedCommand } from '../table/command-table.ts'
-import type { TrackedRead } from '../session/tracked-client.ts'
 import { Arguments } from '../arguments.ts'
 import type { ErrorCounter } from '../reply-writer.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
 /** For commands whose reply does not depend on the arguments. */

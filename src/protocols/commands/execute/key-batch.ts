@@ -12,10 +12,10 @@ import { OperationBatch } from '../../../cache/operation.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, isCollection } from '../../../model/entry.ts'
 import { BATCH_CAPACITY, MAX_BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
-import type { PlainAccess } from '../table/command.ts'
-import { entryBytes } from '../table/outcome-reply.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Protocol } from '../reply-writer.ts'
+import type { PlainAccess } from '../table/command.ts'
+import { entryBytes } from '../table/outcome-reply.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
 /** No further batch of MGET starts after this many bytes, and a longer MSET is no batch. */

@@ -8,10 +8,10 @@
  */
 import type { Limits } from '../../../cache/cache.ts'
 import { slotIn } from '../../../model/slot.ts'
-import type { ResolvedCommand } from '../table/command-table.ts'
 import { Arguments } from '../arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
 
 /** Higher: more memory for a command. Lower: more round trips. */
 export const PART_KEYS = 4096

@@ -8,13 +8,13 @@ import type { Cluster, MemberCall } from '../../../cache/cache.ts'
 import { block, list, rest, u32 } from '../../../lib/layout.ts'
 import { CallKind } from '../../../model/call-kind.ts'
 import { type Done, mapDone } from '../../../model/errors.ts'
-import { replyWithResult } from '../table/builders.ts'
-import type { Call, MemberPart, SessionCommand } from '../table/command.ts'
-import { type CommandTable, resolveCommand } from '../table/command-table.ts'
-import type { RespServerState } from '../session/session.ts'
 import { argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
+import type { RespServerState } from '../session/session.ts'
+import { replyWithResult } from '../table/builders.ts'
+import type { Call, MemberPart, SessionCommand } from '../table/command.ts'
+import { type CommandTable, resolveCommand } from '../table/command-table.ts'
 
 /** The words of a command that the caller has checked, and the result of its part. */
 const PART: MemberCall<readonly Buffer[], Buffer> = {

@@ -9,11 +9,11 @@
  */
 import type { Topology } from '../../../cache/cache.ts'
 import { slotIn, slotOfClientKey } from '../../../model/slot.ts'
+import type { Arguments } from '../arguments.ts'
+import type { Session } from '../session/session.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { CROSS_SLOT } from '../table/outcome-reply.ts'
-import type { Session } from '../session/session.ts'
-import type { Arguments } from '../arguments.ts'
 
 export class ClusterRedirects {
   readonly #topology: Topology

@@ -25,11 +25,7 @@ import {
   type ScriptEngine,
   type ScriptInput,
 } from '../../../scripting/index.ts'
-import { checkChannel } from '../table/arguments/name-argument.ts'
-import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
-import { keyAfter } from '../table/key-positions.ts'
-import { errorText, writeCacheError } from '../table/outcome-reply.ts'
-import { type Denial, denialOf } from '../table/permissions.ts'
+import { Arguments } from '../arguments.ts'
 import {
   type AtomicCommands,
   COMMANDS_REQUEST,
@@ -41,10 +37,14 @@ import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
 import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
 import { TransactionRun } from '../execute/transaction.ts'
-import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
-import { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
+import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
+import { checkChannel } from '../table/arguments/name-argument.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { errorText, writeCacheError } from '../table/outcome-reply.ts'
+import { type Denial, denialOf } from '../table/permissions.ts'
 import type { ScriptCache } from './script-cache.ts'
 
 export interface ScriptRunnerOptions {

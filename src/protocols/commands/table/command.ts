@@ -11,9 +11,9 @@ import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { Entry } from '../../../model/entry.ts'
 import type { Done } from '../../../model/errors.ts'
-import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
+import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
 
 export type CommandGroup =
   | 'string'

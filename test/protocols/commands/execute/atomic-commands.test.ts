@@ -3,9 +3,9 @@ import * as assert from 'uvu/assert'
 import type { Cache } from '../../../../src/cache/cache.ts'
 import { ByteReader, ByteWriter } from '../../../../src/lib/bytes.ts'
 import { SILENT } from '../../../../src/lib/logger.ts'
+import { AtomicCommands } from '../../../../src/protocols/commands/execute/atomic-commands.ts'
 import { COMMANDS } from '../../../../src/protocols/commands/table/command-list.ts'
 import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
-import { AtomicCommands } from '../../../../src/protocols/commands/execute/atomic-commands.ts'
 
 const test = suite('atomic commands')
 

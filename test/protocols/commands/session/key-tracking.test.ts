@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EventCode, keyEvent } from '../../../../src/model/key-event.ts'
+import { ReplyWriter } from '../../../../src/protocols/commands/reply-writer.ts'
 import { KeyTracking } from '../../../../src/protocols/commands/session/key-tracking.ts'
 import type { TrackedSession, TrackingOptions } from '../../../../src/protocols/commands/session/tracked-client.ts'
-import { ReplyWriter } from '../../../../src/protocols/commands/reply-writer.ts'
 import { userWith } from '../../../support/access.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 

@@ -6,6 +6,11 @@ import type { Cache } from '../../../../src/cache/cache.ts'
 import { AckMode, copyOutcome, Op, Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import { NO_BYTES } from '../../../../src/lib/bytes.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
+import { Arguments } from '../../../../src/protocols/commands/arguments.ts'
+import { executeCommand } from '../../../../src/protocols/commands/execute/atomic-commands.ts'
+import { BufferedReply } from '../../../../src/protocols/commands/execute/buffered-reply.ts'
+import { ReplyError } from '../../../../src/protocols/commands/reply-error.ts'
+import { type ReplySink, ReplyWriter } from '../../../../src/protocols/commands/reply-writer.ts'
 import type {
   AtomicCommand,
   Call,
@@ -18,11 +23,6 @@ import type {
 import { COMMANDS } from '../../../../src/protocols/commands/table/command-list.ts'
 import type { ResolvedCommand } from '../../../../src/protocols/commands/table/command-table.ts'
 import { errorText } from '../../../../src/protocols/commands/table/outcome-reply.ts'
-import { executeCommand } from '../../../../src/protocols/commands/execute/atomic-commands.ts'
-import { BufferedReply } from '../../../../src/protocols/commands/execute/buffered-reply.ts'
-import { Arguments } from '../../../../src/protocols/commands/arguments.ts'
-import { ReplyError } from '../../../../src/protocols/commands/reply-error.ts'
-import { type ReplySink, ReplyWriter } from '../../../../src/protocols/commands/reply-writer.ts'
 import { userWith } from '../../../support/access.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { type LocalCacheOptions, localCache } from '../../../support/local-cache.ts'

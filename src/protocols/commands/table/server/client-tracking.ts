@@ -5,8 +5,8 @@
 
 import { Op } from '../../../../cache/operation.ts'
 import { membersFor } from '../../execute/member-commands.ts'
-import { type TrackedClient, type TrackingOptions, userOf } from '../../session/tracked-client.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import { type TrackedClient, type TrackingOptions, userOf } from '../../session/tracked-client.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { directRows, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'

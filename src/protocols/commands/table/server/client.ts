@@ -3,12 +3,12 @@
  */
 
 import { ACK_MODES, MAX_STALE_MS } from '../../../../cache/operation.ts'
-import { onAllMembers } from '../../execute/member-commands.ts'
-import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
-import type { RespServerState, Session } from '../../session/session.ts'
 import type { Arguments } from '../../arguments.ts'
+import { onAllMembers } from '../../execute/member-commands.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
+import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
+import type { RespServerState, Session } from '../../session/session.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { containerRow, directRows, helpRow, replyOk } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'

@@ -3,9 +3,9 @@
  */
 import { DEFAULT_USER } from '../../../../access/index.ts'
 import { DATABASES } from '../../../../model/stored-key.ts'
-import type { Session } from '../../session/session.ts'
 import type { Arguments } from '../../arguments.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../reply-error.ts'
+import type { Session } from '../../session/session.ts'
 import { NO_KEY } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { CLIENT_COMMAND, nameOf } from './client.ts'

@@ -1,9 +1,10 @@
 /**
  * EVAL, EVALSHA, their read-only variants, and SCRIPT. `scripts/script-runner.ts` runs the scripts.
  */
-import type { ScriptCall, Session } from '../../session/session.ts'
+
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
+import type { ScriptCall, Session } from '../../session/session.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, replyWhen, updates } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
