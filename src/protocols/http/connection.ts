@@ -26,7 +26,7 @@ import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
 import { RequestBody } from './wire/request-body.ts'
 import type { ResponseBuffer, ResponseSink } from './wire/response-buffer.ts'
-import { type HeadEndings, headerLine, statusLine } from './wire/response-head.ts'
+import { contentTypeLines, type HeadEndings, headerLine, statusLine } from './wire/response-head.ts'
 
 /** Shared by the connections of a listener. */
 export interface ConnectionContext {
@@ -188,9 +188,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
    */
   respond(status: number, type: string | null, body: Buffer, quote: string = ''): void {
     if (this.#state !== 'serving' || this.#stream !== null) return
-    const typeLine = type === null ? '' : `content-type: ${type}\r\n`
+    const typeLines = type === null ? '' : contentTypeLines(type)
     const lengthLine = status === 204 || status === 304 ? '' : `content-length: ${body.length + 2 * quote.length}\r\n`
-    const head = this.#head(status, typeLine + lengthLine)
+    const head = this.#head(status, typeLines + lengthLine)
     if (this.request.method === 'HEAD') this.#context.output.append(this, head, NO_BYTES)
     else this.#context.output.append(this, head + quote, body, quote)
     this.#finish()
@@ -206,7 +206,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       if (trailer !== null) this.header('trailer', trailer)
       this.header('transfer-encoding', 'chunked')
     }
-    this.#context.output.append(this, this.#head(200, headerLine('content-type', type)), NO_BYTES)
+    this.#context.output.append(this, this.#head(200, contentTypeLines(type)), NO_BYTES)
     this.#proceed()
   }
 

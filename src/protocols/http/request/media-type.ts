@@ -4,6 +4,8 @@ export const JSON_TYPE = 'application/json; charset=utf-8'
 export const TEXT_TYPE = 'text/plain; charset=utf-8'
 export const HTML_TYPE = 'text/html; charset=utf-8'
 export const OCTETS_TYPE = 'application/octet-stream'
+/** In `RouteBody.types`, this entry accepts every media type. */
+export const ANY_TYPE = '*/*'
 
 /** The formats of `/get/{key}`. The first one is the default. */
 export const VALUE_FORMS = [JSON_FORM, 'text/plain', OCTETS_TYPE] as const

@@ -5,7 +5,7 @@ import type { Permission } from '../../connections/client-login.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { HttpRequest } from '../wire/request.ts'
 import { LEASE, LEASE_TOKEN } from './lease.ts'
-import { DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './media-type.ts'
+import { ANY_TYPE, DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './media-type.ts'
 import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
 
 /** The part of a `Route` against which requests are checked. */
@@ -39,6 +39,11 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
     return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
   }
+  // RFC 9110, section 14.5: otherwise the part would replace the whole value.
+  if (request.header('content-range') !== undefined) {
+    return new CacheError('REQUEST_INVALID', 'Content-Range is not supported: send the whole value in one request')
+  }
+  if (body.types.includes(ANY_TYPE)) return null
   const type = mediaTypeOf(request.header('content-type'))
   if (type === '' || body.types.includes(type) || DEFAULT_BODY_TYPES.includes(type)) return null
   return new CacheError('MEDIA_TYPE_UNSUPPORTED', `send ${body.types.join(' or ')}, or no content type`)

@@ -302,7 +302,7 @@ async function sendFile(exchange: Exchange, folder: string): Promise<void> {
   const type = ASSETS.get(name)
   if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
   // Browsers ask again after an update of the server.
-  exchange.header('x-content-type-options', 'nosniff').header('cache-control', 'no-cache')
+  exchange.header('cache-control', 'no-cache')
   exchange.send(200, type, await readFile(join(folder, name)))
 }
 

@@ -156,7 +156,6 @@ function sendFile(exchange: Exchange, folder: string): void {
     exchange.header('location', '/docs').sendNothing(308)
     return
   }
-  exchange.header('x-content-type-options', 'nosniff')
   if (name === START_FILE) {
     exchange.header('cache-control', KEEP_FOR).send(200, SCRIPT_TYPE, START)
   } else if (type === undefined) {

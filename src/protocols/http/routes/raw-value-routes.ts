@@ -1,8 +1,11 @@
 /**
  * Value routes: `/v1/{key}` is one value of any type, and `/flush` deletes all.
  *
- * The content type says whether a value is JSON. The entity tag is the version of the value (see
- * entity-tag.ts), so clients can make conditional reads and writes.
+ * The content type of a write only says whether the value is JSON, and is not stored. A value that
+ * was served as HTML or SVG could run scripts in the origin of the console, with its user's login.
+ *
+ * The entity tag is the version of the value (see entity-tag.ts), so clients can make conditional
+ * reads and writes.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -21,7 +24,7 @@ import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
 import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
-import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
+import { ANY_TYPE, JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
 import {
   ACK,
   CACHE_CONTROL,
@@ -67,12 +70,12 @@ export function textRoutes(parts: RouteParts): Route[] {
     operationId,
     summary,
     description:
-      'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
+      'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. With any other media type, it is stored as bytes, and the type is not kept. `Content-Range` is refused. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
     parameters: [key, DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
-      types: [OCTETS_TYPE, JSON_FORM],
+      types: [OCTETS_TYPE, ANY_TYPE],
       contents: [content],
     },
     responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
@@ -116,7 +119,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       operationId: 'getBytes',
       summary: 'Returns a value as it was written',
       description:
-        'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
+        'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8. So a browser never runs a value as a page or a script.',
       parameters: [key, DATABASE, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
       responses: [
         {
@@ -210,7 +213,7 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   } else {
     const value = entry.valueBytes()
     const type = entry.kind === ValueKind.Json ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
-    exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
+    exchange.send(200, type, value)
   }
 }
 

@@ -12,6 +12,14 @@ export function statusLine(status: number): string {
   return STATUS_LINES.get(status) ?? `HTTP/1.1 ${status} \r\n`
 }
 
+/**
+ * Returns the header lines for a media type. `nosniff` forbids browsers to guess another type, so a
+ * stored value that looks like HTML or JavaScript never runs in the origin of the console.
+ */
+export function contentTypeLines(type: string): string {
+  return `content-type: ${type}\r\nx-content-type-options: nosniff\r\n`
+}
+
 /** Percent-encodes all characters but printable ASCII, so that no value can end its line. */
 export function headerLine(name: string, value: string): string {
   return `${name}: ${PRINTABLE.test(value) ? value : value.replace(NOT_IN_VALUE, percentEncoded)}\r\n`

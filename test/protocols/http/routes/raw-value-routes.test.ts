@@ -75,17 +75,45 @@ test('any bytes are a value, and JSON is returned as its text', async ({ port, c
   assert.is((await call(port, '/v1/j')).text, '{"a" : 1.0}')
 })
 
-test('a wrong content type is 415, a large value 413, an invalid key 400, and nothing is written', async ({
-  port,
-  cache,
-}) => {
-  for (const type of ['application/xml', 'image/png', 'nonsense', 'text/plainer']) {
-    assert.is(
-      code(await call(port, '/v1/k', { body: '1', headers: { 'content-type': type } })),
-      '415 media_type_unsupported',
-      type,
-    )
+test('a body of any media type is stored as bytes', async ({ port }) => {
+  // A byte order mark is removed only before JSON.
+  const body = Buffer.from([0xef, 0xbb, 0xbf, 0x89, 0x50, 0])
+  const types = ['image/png', 'application/vnd.gradle.build-cache-artifact.v2', 'application/ld+json', 'nonsense']
+  for (const [i, type] of types.entries()) {
+    for (const method of ['PUT', 'POST']) {
+      const path = `/v1/${method}${i}`
+      assert.is((await call(port, path, { method, body, headers: { 'content-type': type } })).status, 200, type)
+      assert.equal((await call(port, path)).body, body, type)
+    }
   }
+})
+
+test('no response lets a browser run a value as a page or a script', async ({ port }) => {
+  const body = '<!doctype html><script>alert(1)</script>'
+  for (const type of ['text/html', 'image/svg+xml', 'application/xhtml+xml', 'text/javascript']) {
+    assert.is((await call(port, '/v1/k', { method: 'PUT', body, headers: { 'content-type': type } })).status, 200)
+    for (const path of ['/v1/k', '/get/k', '/keys/k', '/v1/keys/k', '/search?values=true']) {
+      for (const accept of [type, `${type}, text/plain`, `${type}, application/octet-stream`]) {
+        const { status, headers } = await call(port, path, { headers: { accept } })
+        assert.is(status, 200, path)
+        assert.match(headers['content-type'] ?? '', /^(text\/plain|application\/(json|octet-stream))(;|$)/, path)
+        assert.is(headers['x-content-type-options'], 'nosniff', path)
+      }
+    }
+  }
+})
+
+test('a part of a value is refused, and the value stays', async ({ port, cache }) => {
+  cache.put('k', 'whole')
+  for (const method of ['PUT', 'POST']) {
+    const answer = await call(port, '/v1/k', { method, body: 'le', headers: { 'content-range': 'bytes 3-4/5' } })
+    assert.is(code(answer), '400 request_invalid')
+    assert.match(answer.text, 'Content-Range')
+  }
+  assert.is((await call(port, '/v1/k')).text, 'whole')
+})
+
+test('a large value is 413, an invalid key 400, and nothing is written', async ({ port, cache }) => {
   assert.is(code(await call(port, '/v1/k', { body: 'x'.repeat(4097) })), '413 value_too_large')
   assert.is(code(await call(port, '/v1/k', { body: 'x'.repeat(17_000) })), '413 body_too_large')
   for (const key of ['', '%ff', 'x'.repeat(65)]) {
