@@ -1,6 +1,11 @@
 /**
  * Entity tags (RFC 9110, sections 8.8.3 and 13.1). The tag of a value is its version,
  * `"ms-counter-writer"`. It is a strong tag: two values with the same version have the same bytes.
+ *
+ * A proxy that compresses a response changes its tag: nginx and HAProxy put `W/` before it, and
+ * Apache and Caddy append the encoding, as in `-gzip`. The changed tag still names exactly one
+ * version, so it matches that version. This deviates from the strong comparison that the RFC
+ * requires for `If-Match`, with which no conditional write behind such a proxy would succeed.
  */
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion, type Version } from '../../../model/version.ts'
@@ -9,12 +14,12 @@ import { formatVersion, type Version } from '../../../model/version.ts'
 export interface EntityTags {
   /** `*`: matches any value. */
   readonly any: boolean
-  /** Tags with their quotes, without `W/`. */
-  readonly strong: ReadonlySet<string>
-  readonly weak: ReadonlySet<string>
+  /** The listed tags with their quotes, without `W/`. */
+  readonly tags: ReadonlySet<string>
 }
 
-const ONE_TAG = /[ \t]*(W\/)?("[\x21\x23-\x7e\x80-\xff]*")[ \t]*(,|$)/y
+const ONE_TAG = /[ \t]*(?:W\/)?("[\x21\x23-\x7e\x80-\xff]*")[ \t]*(,|$)/y
+const ENCODING_SUFFIX = /-(?:gzip|br|zstd)"$/
 
 export function formatEntityTag(version: Version): string {
   return `"${formatVersion(version)}"`
@@ -25,9 +30,8 @@ export function formatEntityTag(version: Version): string {
  * nor a list of tags.
  */
 export function parseEntityTags(header: string, text: string): EntityTags {
-  const strong = new Set<string>()
-  const weak = new Set<string>()
-  if (text.trim() === '*') return { any: true, strong, weak }
+  const tags = new Set<string>()
+  if (text.trim() === '*') return { any: true, tags }
   ONE_TAG.lastIndex = 0
   let end = ','
   while (end === ',') {
@@ -37,11 +41,12 @@ export function parseEntityTags(header: string, text: string): EntityTags {
         'REQUEST_INVALID',
         `${header} must be * or a list of entity tags such as "1732176000000-0-node"`,
       )
-    const set = match[1] === undefined ? strong : weak
-    set.add(match[2] as string)
-    end = match[3] as string
+    const tag = match[1] as string
+    // The tag is also kept as it is, because the name of a member can end like an encoding.
+    tags.add(tag).add(tag.replace(ENCODING_SUFFIX, '"'))
+    end = match[2] as string
   }
-  return { any: false, strong, weak }
+  return { any: false, tags }
 }
 
 /** The conditions of a request. `null` if the header is absent. */
@@ -50,17 +55,15 @@ export interface Preconditions {
   readonly ifNoneMatch: EntityTags | null
 }
 
-/**
- * Strong comparison, as RFC 9110 requires for `If-Match`. `current` is `null` if the key does not
- * exist.
- */
+/** `current` is the tag of the stored value, or `null` if the key does not exist. */
 export function meetsIfMatch({ ifMatch }: Preconditions, current: string | null): boolean {
-  if (ifMatch === null) return true
-  return current !== null && (ifMatch.any || ifMatch.strong.has(current))
+  return ifMatch === null || matches(ifMatch, current)
 }
 
-/** Weak comparison, as RFC 9110 requires for `If-None-Match`. */
 export function meetsIfNoneMatch({ ifNoneMatch }: Preconditions, current: string | null): boolean {
-  if (ifNoneMatch === null || current === null) return true
-  return !(ifNoneMatch.any || ifNoneMatch.strong.has(current) || ifNoneMatch.weak.has(current))
+  return ifNoneMatch === null || !matches(ifNoneMatch, current)
+}
+
+function matches({ any, tags }: EntityTags, current: string | null): boolean {
+  return current !== null && (any || tags.has(current))
 }

@@ -190,7 +190,7 @@ export function cursorParameter(maxKeyBytes: number): Parameter<Buffer> {
 
 export const IF_MATCH = tagsParameter(
   'If-Match',
-  'Execute only if the key has one of these versions. `*`: only if the key exists.',
+  'Execute only if the key has one of these versions. `*`: only if the key exists. A tag that a compressing proxy has changed (`W/`, `-gzip`) counts as the original.',
 )
 export const IF_NONE_MATCH = tagsParameter(
   'If-None-Match',

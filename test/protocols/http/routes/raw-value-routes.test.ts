@@ -241,7 +241,7 @@ test('conditional reads return 304 or 412', async ({ port, cache }) => {
     [{ 'if-match': `${other},${mine}` }, 200],
     [{ 'if-match': '*' }, 200],
     [{ 'if-match': other }, 412],
-    [{ 'if-match': `W/${mine}` }, 412],
+    [{ 'if-match': `W/${mine}` }, 200],
     [{ 'if-match': other, 'if-none-match': mine }, 412],
     [{ 'if-match': mine, 'if-none-match': mine }, 304],
     [{ 'if-match': '""' }, 412],
@@ -273,7 +273,6 @@ test('conditional writes check the version', async ({ port, cache }) => {
     assert.is(await put({ 'if-none-match': '*' }), 412)
     const tag = (await call(port, '/v1/k')).headers.etag ?? ''
     assert.is(await put({ 'if-none-match': `"a", ${tag}` }), 412)
-    assert.is(await put({ 'if-match': `W/${tag}` }), 412)
     assert.is((await call(port, '/v1/k')).headers.etag, tag)
     assert.is(await put({ 'if-match': `"a", ${tag}` }), 200)
     assert.is(await put({ 'if-match': tag }), 412)
@@ -284,6 +283,18 @@ test('conditional writes check the version', async ({ port, cache }) => {
     assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-match': now } })).status, 204)
     assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-match': now } })).status, 412)
     assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-none-match': now } })).status, 204)
+  }
+})
+
+test('a tag that a compressing proxy has changed matches its version, and no other', async ({ port, cache }) => {
+  cache.put('k', 'v')
+  const suffixed = ['gzip', 'br', 'zstd'].map((encoding) => (tag: string) => `${tag.slice(0, -1)}-${encoding}"`)
+  for (const change of [(tag: string) => `W/${tag}`, ...suffixed]) {
+    const tag = change((await call(port, '/v1/k')).headers.etag ?? '')
+    assert.is((await call(port, '/v1/k', { headers: { 'if-none-match': tag } })).status, 304, tag)
+    const put = { method: 'PUT', body: 'new', headers: { 'if-match': tag } }
+    assert.is((await call(port, '/v1/k', put)).status, 200, tag)
+    assert.is((await call(port, '/v1/k', put)).status, 412, tag)
   }
 })
 
