@@ -9,9 +9,10 @@
  * (section 6.1).
  *
  * Browsers send simple requests to other origins without a preflight. So a page on the internet
- * could write to a cache in a private network. Browsers identify such requests by `Sec-Fetch-Site`
- * and `Origin`. The host of `Origin` must be the `Host` of the request. Other clients send neither
- * header. Reads need no check, because pages cannot read a response without CORS headers.
+ * could write to a cache in a private network. The browser's own verdict in `Sec-Fetch-Site`
+ * decides, because a proxy may have changed `Host`. Browsers send that header only over HTTPS and
+ * to localhost. Without it, `Origin` must have the host and port of `Host`. Other clients send
+ * neither header. Reads need no check, because pages cannot read a response without CORS headers.
  *
  * A page can also change the address of its own name to 127.0.0.1 (DNS rebinding). The browser then
  * takes the cache for the origin of the page. The `Host` header still has the name, so members that
@@ -27,6 +28,9 @@ const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
 /** An IPv6 address, an IPv4 address, or a name that is not in the public DNS. */
 const LOCAL_HOST = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.localhost)(?::\d*)?$/i
 
+const OTHER_ORIGIN = 'web pages of another origin cannot change data'
+const OTHER_HOST = `${OTHER_ORIGIN}: Origin differs from Host. A proxy must forward the Host header with its port`
+
 /** Checks the requests of one connection, which normally repeat their `Host`. */
 export class RequestGuard {
   /** Whether the last valid `Host` has a dot and is not `*.localhost` (RFC 6761). */
@@ -41,11 +45,7 @@ export class RequestGuard {
     if (request.version === '1.1' && expect !== undefined && expect.toLowerCase() !== '100-continue') {
       return new CacheError('REQUEST_INVALID', 'the only supported Expect header is 100-continue')
     }
-    if (SAFE_METHODS.has(request.method)) return null
-    const origin = request.header('origin')
-    if (request.header('sec-fetch-site') !== 'cross-site' && (origin === undefined || isOf(origin, this.#host)))
-      return null
-    return new CacheError('FORBIDDEN', 'web pages of another origin cannot change data')
+    return SAFE_METHODS.has(request.method) ? null : crossOriginRefusal(request, this.#host)
   }
 
   #ambiguityOf(request: HttpRequest): string | null {
@@ -64,6 +64,15 @@ export class RequestGuard {
     if (version === '1.0') return 'HTTP/1.0 has no Transfer-Encoding'
     return encoding.toLowerCase() === 'chunked' ? null : 'the only supported Transfer-Encoding is chunked'
   }
+}
+
+/** Returns the error for a write by a web page of another origin, or `null`. */
+function crossOriginRefusal(request: HttpRequest, host: string): CacheError | null {
+  const site = request.header('sec-fetch-site')
+  if (site === 'same-origin') return null
+  if (site === 'cross-site' || site === 'same-site') return new CacheError('FORBIDDEN', OTHER_ORIGIN)
+  const origin = request.header('origin')
+  return origin === undefined || isOf(origin, host) ? null : new CacheError('FORBIDDEN', OTHER_HOST)
 }
 
 /**

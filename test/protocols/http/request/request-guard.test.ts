@@ -38,6 +38,8 @@ test('a web page of another origin cannot write, on any route', async ({ port, c
   const foreign = [
     { 'sec-fetch-site': 'cross-site' },
     { 'sec-fetch-site': 'cross-site', origin: `http://${here}` },
+    { 'sec-fetch-site': 'same-site', host: 'localhost', origin: 'http://localhost' },
+    { 'sec-fetch-site': 'none', origin: 'https://example.com' },
     { origin: 'https://example.com' },
     { origin: 'null' },
     { origin: 'nonsense' },
@@ -81,6 +83,19 @@ test('a web page of the same origin, and other clients, can write, with or witho
       body: '{"k":1}',
     })
     assert.is(verdictOf(answer), '200', JSON.stringify(headers))
+  }
+})
+
+test('behind a proxy that changes Host, the verdict of the browser decides, or the error names Host', async ({
+  port,
+}) => {
+  for (const host of ['localhost', 'upstream:8080']) {
+    const headers = { host, origin: 'http://localhost:8081' }
+    const refused = await call(port, '/v1/k', { headers, body: 'v' })
+    assert.is(verdictOf(refused), 'forbidden')
+    assert.match(refused.text, 'forward the Host header with its port')
+    const accepted = await call(port, '/v1/k', { headers: { ...headers, 'sec-fetch-site': 'same-origin' }, body: 'v' })
+    assert.is(accepted.status, 200)
   }
 })
 
