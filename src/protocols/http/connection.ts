@@ -380,7 +380,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   #advance(): void {
     const { state } = this.#parser
     if (state === 'malformed') {
-      this.#refuse(new CacheError('REQUEST_INVALID', 'this is not an HTTP/1.1 request'))
+      this.#refuse(new CacheError('REQUEST_INVALID', this.#parser.problem))
     } else if (state === 'head-too-long') {
       this.#refuse(new CacheError('REQUEST_INVALID', 'the request line and headers are too long'))
     } else if (this.#state === 'body') {

@@ -16,9 +16,15 @@ import { HttpRequest } from './request.ts'
 interface NodeParser {
   initialize(type: number, resource: object, maxHeadBytes: number, lenientFlags: number): void
   /** Returns the number of bytes that were parsed. */
-  execute(input: Buffer): number | NodeJS.ErrnoException
+  execute(input: Buffer): number | ParseError
   close(): void
   [callback: number]: ((...values: never[]) => unknown) | null
+}
+
+interface ParseError {
+  readonly code: string
+  /** A fixed text of llhttp, which quotes no input. */
+  readonly reason: string
 }
 
 type Constant = 'REQUEST' | 'kLenientNone' | 'kOnHeaders' | 'kOnHeadersComplete' | 'kOnBody' | 'kOnMessageComplete'
@@ -37,6 +43,10 @@ const EMPTY_LINE = Buffer.from('\r\n\r\n')
 const CR = 0x0d
 const LF = 0x0a
 
+const NOT_HTTP = 'this is not a valid HTTP/1.1 request'
+/** curl percent-encodes UTF-8 in the path, but not in the query. */
+const INVALID_URL = 'the URL is invalid: percent-encode all characters other than printable ASCII, as UTF-8'
+
 /** What the parser waits for. After `complete` it needs `next`, and the errors are final. */
 export type ParserState = 'head' | 'body' | 'complete' | 'malformed' | 'head-too-long'
 
@@ -44,6 +54,8 @@ export class RequestParser {
   /** Valid from the end of its head until the end of the next head. */
   readonly request = new HttpRequest()
   state: ParserState = 'head'
+  /** Why the input is `malformed`, as a message for the client. */
+  problem = NOT_HTTP
   /** Input of the current request so far, without empty lines before it. */
   requestBytes = 0
   /** What is missing of a body with a `Content-Length`, and otherwise 0. */
@@ -87,6 +99,7 @@ export class RequestParser {
     const parsed = this.#parser.execute(piece)
     if (parsed !== piece.length) {
       this.state = typeof parsed === 'object' && parsed.code === 'HPE_HEADER_OVERFLOW' ? 'head-too-long' : 'malformed'
+      if (typeof parsed === 'object') this.problem = problemOf(parsed)
     } else if (this.#earlyFields.length > MAX_FIELDS || this.request.fields.length > MAX_FIELDS) {
       this.state = 'head-too-long'
     }
@@ -157,6 +170,10 @@ export class RequestParser {
   readonly #onComplete = (): void => {
     this.state = this.state === 'body' && this.missingBytes === 0 ? 'complete' : 'malformed'
   }
+}
+
+function problemOf({ code, reason }: ParseError): string {
+  return code === 'HPE_INVALID_URL' ? INVALID_URL : `${NOT_HTTP}: ${reason}`
 }
 
 /** Returns the end of the first empty line. A line break at `start` may complete an earlier one. */

@@ -162,6 +162,19 @@ test('an ambiguous request is rejected, and nothing after it is read', async ({ 
   assert.equal([...cache.held.keys()], ['k'])
 })
 
+test('the error for a malformed request says what is wrong', async ({ port }) => {
+  for (const [request, reason] of [
+    ['GET /search?prefix=café HTTP/1.1\r\nHost: x', 'percent-encode'],
+    ['GET /get/café HTTP/1.1\r\nHost: x', 'percent-encode'],
+    ['GET /live HTTP/1.1\r\nHost: x\r\nA b: c', 'Invalid header token'],
+    ['POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: x', 'Content-Length"'],
+  ] as const) {
+    const answer = await raw(port, `${request}\r\n\r\n`)
+    assert.match(answer, /^HTTP\/1.1 400 /)
+    assert.match(answer, reason)
+  }
+})
+
 test('a body with an unsupported encoding is rejected', async ({ port, cache }) => {
   for (const path of ['/set', '/v1/k', '/keys']) {
     const answer = await call(port, path, { body: '{"key":"k","value":"x"}', headers: { 'content-encoding': 'gzip' } })
