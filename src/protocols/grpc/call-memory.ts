@@ -21,7 +21,7 @@ import type { Connection } from './connection.ts'
  */
 const FRAME_BYTES = 128
 /** The flow control window of a stream. A pause cannot hold back a smaller request. */
-const LARGE_BYTES = 64 * 1024
+const STREAM_WINDOW_BYTES = 64 * 1024
 /** Before each message: 1 byte for compression, 4 for the length. */
 const PREFIX_BYTES = 5
 const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
@@ -143,7 +143,7 @@ export class CallMemory {
   /** Pauses a large request until it fits into the budget. */
   #admit(firstFrame: Buffer): void {
     const bytes = firstFrame.length < PREFIX_BYTES ? 0 : firstFrame.readUInt32BE(1)
-    if (bytes <= LARGE_BYTES || this.#connection === null) return
+    if (bytes <= STREAM_WINDOW_BYTES || this.#connection === null) return
     this.#paused = true
     this.#stream.pause()
     this.#reserve(bytes, () => {

@@ -19,12 +19,12 @@ import { Budget } from './budget.ts'
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
 /** If a client leaves more than this unread, its requests are not executed. */
-const PAUSE_BYTES = 256 * 1024
+const BACKPRESSURE_BYTES = 256 * 1024
 /**
  * Share of a connection's limit for large requests. The rest is for the flow control windows of
  * paused calls, and for one message above the share.
  */
-const LARGE_SHARE = 1 / 4
+const BUDGET_SHARE = 1 / 4
 
 export class Connection implements MemoryClient {
   readonly login: ClientLogin
@@ -48,7 +48,7 @@ export class Connection implements MemoryClient {
       socket.destroy()
     })
     this.login = new ClientLogin(loginParts, 'grpc', socket, barrier)
-    this.budget = new Budget(clientMemory.limits.connectionBytes * LARGE_SHARE)
+    this.budget = new Budget(clientMemory.limits.connectionBytes * BUDGET_SHARE)
     this.#socket = socket
     this.#clock = barrier.clock(loginParts.clock)
     this.#account = clientMemory.open(this)
@@ -80,7 +80,7 @@ export class Connection implements MemoryClient {
 
   /** Calls `run` once the client has read enough of its responses. */
   execute(run: () => void): void {
-    if (this.#waiting.length === 0 && this.#unaryBytes < PAUSE_BYTES) {
+    if (this.#waiting.length === 0 && this.#unaryBytes < BACKPRESSURE_BYTES) {
       run()
     } else {
       this.#waiting.push(run)
@@ -110,12 +110,12 @@ export class Connection implements MemoryClient {
    * of them, but no further request may be executed.
    */
   #schedule(): void {
-    if (this.#scheduled || this.#waiting.length === 0 || this.#unaryBytes >= PAUSE_BYTES) return
+    if (this.#scheduled || this.#waiting.length === 0 || this.#unaryBytes >= BACKPRESSURE_BYTES) return
     this.#scheduled = true
     this.#clock.soon(() => {
       this.#scheduled = false
       if (this.#socket.destroyed) return
-      if (this.#unaryBytes < PAUSE_BYTES) this.#waiting.shift()?.()
+      if (this.#unaryBytes < BACKPRESSURE_BYTES) this.#waiting.shift()?.()
       this.#schedule()
     })
   }

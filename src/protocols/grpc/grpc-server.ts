@@ -27,8 +27,8 @@ import { requestDeadlineMs } from '../connections/request-timeout.ts'
 import { KeyWatches } from '../requests/key-watches.ts'
 import { LeaseReads } from '../requests/lease-reads.ts'
 import { CacheService } from './cache-service.ts'
+import { callInterceptor } from './call-interceptor.ts'
 import { CallLogins } from './call-logins.ts'
-import { watchCalls } from './call-watch.ts'
 import { ClusterService } from './cluster-service.ts'
 import { Connections } from './connection.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
@@ -107,7 +107,7 @@ export class GrpcServer {
     options.access.onChange(() => logins.renewUsers())
     this.#server = new Server({
       interceptors: [
-        watchCalls({
+        callInterceptor({
           counters: this.#counters,
           clock,
           connections: this.#connections,

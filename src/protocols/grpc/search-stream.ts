@@ -39,7 +39,7 @@ export class SearchStream {
   #lastKey: Buffer = NO_BYTES
   #stall: Timer | null = null
   #deadline: Timer | null = null
-  #over = false
+  #ended = false
 
   constructor(call: SearchCall, scan: Scan, barrier: FaultBarrier, options: SearchStreamOptions) {
     this.#barrier = barrier
@@ -60,11 +60,11 @@ export class SearchStream {
   }
 
   #next(): void {
-    if (this.#over) return
+    if (this.#ended) return
     this.#scan.next((error, page) => {
-      if (this.#over) return
+      if (this.#ended) return
       if (error !== null) this.#fail(error)
-      else this.#take(page, 0)
+      else this.#sendPage(page, 0)
     })
   }
 
@@ -72,7 +72,7 @@ export class SearchStream {
    * Sends the entries of a page, beginning at index `from`. The next page is requested in a later
    * turn of the event loop, so that other calls are served.
    */
-  #take(page: ScanPage, from: number): void {
+  #sendPage(page: ScanPage, from: number): void {
     for (let i = from; i < page.entries.length; i++) {
       const entry = page.entries[i]
       if (entry === undefined) break
@@ -81,7 +81,7 @@ export class SearchStream {
         return
       }
       if (this.#bytes > 0 && this.#bytes + entry.bytes > MESSAGE_BYTES) {
-        this.#send(this.#lastKey, () => this.#take(page, i))
+        this.#send(this.#lastKey, () => this.#sendPage(page, i))
         return
       }
       const message = entryMessage(entry)
@@ -114,7 +114,7 @@ export class SearchStream {
       { entries, cursor },
       this.#barrier.around(() => {
         this.#stall?.cancel()
-        if (!this.#over) next()
+        if (!this.#ended) next()
       }),
     )
   }
@@ -132,8 +132,8 @@ export class SearchStream {
   }
 
   #end(): void {
-    if (this.#over) return
-    this.#over = true
+    if (this.#ended) return
+    this.#ended = true
     this.#stall?.cancel()
     this.#deadline?.cancel()
     this.#scan.close()

@@ -92,6 +92,14 @@ export class TextCommand {
     this.problem = this.#arguments(row, bytes, skipBlanks(bytes, to, end), end) ? null : row.usage
   }
 
+  /** Returns the arguments of an AUTH in `bytes`. `user` is empty if only a password was given. */
+  credentials(bytes: Buffer): { user: string; password: Buffer } {
+    return {
+      user: bytes.toString('utf8', this.keyStart, this.keyEnd),
+      password: bytes.subarray(this.valueStart, this.valueEnd),
+    }
+  }
+
   #arguments({ name, arguments: shape }: Row, bytes: Buffer, at: number, end: number): boolean {
     if (shape === 'none') return at === end
     const keyEnd = skipWord(bytes, at, end)

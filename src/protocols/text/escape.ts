@@ -50,7 +50,7 @@ export function appendEscaped(out: ByteWriter, bytes: Bytes, start: number, end:
     if (byte !== BACKSLASH && byte !== LINE_FEED && byte !== CARRIAGE_RETURN) continue
     if (byte === BACKSLASH) {
       // The next range begins with this backslash, so the backslash is written twice.
-      if (at + 1 < end && mayFollow(bytes[at + 1] as number)) out.raw(bytes, from, at + 1)
+      if (at + 1 < end && needsDoubleBackslash(bytes[at + 1] as number)) out.raw(bytes, from, at + 1)
       else continue
       from = at
     } else {
@@ -76,6 +76,6 @@ export function appendJson(out: ByteWriter, bytes: Bytes, start: number, end: nu
 }
 
 /** Whether a backslash before this byte must be written twice. */
-function mayFollow(byte: number): boolean {
+function needsDoubleBackslash(byte: number): boolean {
   return MEANINGS[byte] !== 0 || byte === LINE_FEED || byte === CARRIAGE_RETURN
 }

@@ -51,7 +51,7 @@ const LINE_MARGIN_BYTES = 64
 /** Maximum length of an escaped byte. */
 const ESCAPED_BYTES = 2
 /** While the server drains, it closes a connection after this time without input. */
-const DRAIN_REST_MS = 500
+const DRAIN_IDLE_MS = 500
 const MAX_SWEEP_MS = 1_000
 const KEEP_ALIVE_MS = 60_000
 
@@ -104,7 +104,7 @@ export class TextServer {
    * Accepts no more connections, finishes current commands, and aborts the rest after `graceMs`.
    */
   async close(graceMs: number): Promise<void> {
-    const deadline = this.#options.clock.after(graceMs, () => this.#cut())
+    const deadline = this.#options.clock.after(graceMs, () => this.#destroyAll())
     for (const session of this.#sessions) session.end()
     await stopListening(this.#server)
     deadline.cancel()
@@ -137,7 +137,7 @@ export class TextServer {
     socket.on('close', () => this.#sessions.delete(session))
   }
 
-  #cut(): void {
+  #destroyAll(): void {
     for (const session of this.#sessions) session.destroy()
     this.#refused.destroy()
   }
@@ -146,7 +146,7 @@ export class TextServer {
   #startSweep(): void {
     this.#sweep?.cancel()
     const { clock, idleTimeoutMs } = this.#options
-    const shortest = this.#draining ? DRAIN_REST_MS : idleTimeoutMs || Number.POSITIVE_INFINITY
+    const shortest = this.#draining ? DRAIN_IDLE_MS : idleTimeoutMs || Number.POSITIVE_INFINITY
     this.#sweep = clock.after(untilNext(clock, Math.min(shortest / 4, MAX_SWEEP_MS)), () => {
       this.#endIdle(clock.now())
       this.#startSweep()
@@ -158,7 +158,7 @@ export class TextServer {
     for (const session of this.#sessions) {
       session.endIfLate(nowMs)
       if (idleTimeoutMs > 0) session.endIfIdle(nowMs, idleTimeoutMs, false)
-      if (this.#draining) session.endIfIdle(nowMs, DRAIN_REST_MS, true)
+      if (this.#draining) session.endIfIdle(nowMs, DRAIN_IDLE_MS, true)
     }
   }
 }

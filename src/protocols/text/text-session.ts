@@ -50,7 +50,7 @@ const WRITE_BYTES = 64 * 1024
  * If a client leaves more than this unread, or half of the limit for each connection, its commands
  * are not executed.
  */
-const PAUSE_BYTES = 256 * 1024
+const BACKPRESSURE_BYTES = 256 * 1024
 /** Maximum size of one read. Node may read several times in one turn of the event loop. */
 const READ_BYTES = 64 * 1024
 /** Maximum length of a line of a client that has to log in and has not done so. */
@@ -90,8 +90,8 @@ export class TextSession implements MemoryClient, Requester {
     this.destroy()
   })
   /** Of the last command on the cache, and its cache with the barrier. */
-  #last: { readonly grant: Grant; readonly cache: UserCache } | null = null
-  readonly #pauseBytes: number
+  #userCache: { readonly grant: Grant; readonly cache: UserCache } | null = null
+  readonly #backpressureBytes: number
   #out = new ByteWriter()
   #state: State = 'open'
   #commandInProgress = false
@@ -99,7 +99,7 @@ export class TextSession implements MemoryClient, Requester {
   /** The client has closed its side. */
   #inputEnded = false
   /** The client has too much unread output. */
-  #throttled = false
+  #hasBackpressure = false
   /** The time slice ended before the input. The session continues after other connections. */
   #yielded = false
   /** `ClientMemory` has paused this connection. */
@@ -123,7 +123,7 @@ export class TextSession implements MemoryClient, Requester {
     else this.#writeOutcome(outcome)
     this.#responded()
   }
-  readonly #written = (error?: Error | null): void => this.#outputLeft(error)
+  readonly #written = (error?: Error | null): void => this.#onWritten(error)
 
   constructor(socket: Socket, context: SessionContext) {
     this.#socket = socket
@@ -133,7 +133,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#login = new ClientLogin(context, 'text', socket, this.#barrier)
     this.#account = context.clientMemory.open(this)
     this.#room = this.#account.newRoom()
-    this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
+    this.#backpressureBytes = Math.min(BACKPRESSURE_BYTES, context.clientMemory.limits.connectionBytes / 2)
     this.#sinceMs = this.#activeMs = context.clock.now()
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => this.#onEnd())
@@ -147,14 +147,14 @@ export class TextSession implements MemoryClient, Requester {
 
   get #cache(): UserCache {
     const { grant } = this.#login
-    if (this.#last?.grant !== grant)
-      this.#last = { grant, cache: grant.cache.forRequest(null, this.#barrier, this.#room) }
-    return this.#last.cache
+    if (this.#userCache?.grant !== grant)
+      this.#userCache = { grant, cache: grant.cache.forRequest(null, this.#barrier, this.#room) }
+    return this.#userCache.cache
   }
 
   /** Applies a change of the users to the command in progress. */
   renewUser(): void {
-    if (!this.#commandInProgress || (this.#last?.grant.loss() ?? null) === null) return
+    if (!this.#commandInProgress || (this.#userCache?.grant.loss() ?? null) === null) return
     this.#state = 'closed'
     this.destroy()
   }
@@ -186,7 +186,7 @@ export class TextSession implements MemoryClient, Requester {
    */
   endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
     if (nowMs - this.#activeMs < timeoutMs) return
-    const stuck = this.#throttled || this.#socket.writableLength > 0
+    const stuck = this.#hasBackpressure || this.#socket.writableLength > 0
     // The cache has its own timeout, and so has a client that must still close its side.
     if (!stuck && (this.#commandInProgress || this.#ended)) return
     if (quietOnly) {
@@ -194,7 +194,7 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     if (!stuck && this.#reader.partial) {
-      this.#endLine()
+      this.#failLateLine()
       return
     }
     this.#context.counters.timeoutsTotal++
@@ -206,10 +206,10 @@ export class TextSession implements MemoryClient, Requester {
   endIfLate(nowMs: number): void {
     const reader = this.#reader
     if (this.#state !== 'open' || !reader.partial || this.#stopped || this.#inputHeld) return
-    if (nowMs - this.#activeMs >= requestDeadlineMs(reader.partialBytes)) this.#endLine()
+    if (nowMs - this.#activeMs >= requestDeadlineMs(reader.partialBytes)) this.#failLateLine()
   }
 
-  #endLine(): void {
+  #failLateLine(): void {
     this.#context.counters.timeoutsTotal++
     this.#command.name = 'other'
     this.#error('The line did not end in time', 'REQUEST_TIMEOUT')
@@ -250,7 +250,7 @@ export class TextSession implements MemoryClient, Requester {
 
   /** Whether new input must wait. */
   get #stopped(): boolean {
-    return this.#commandInProgress || this.#throttled || this.#yielded
+    return this.#commandInProgress || this.#hasBackpressure || this.#yielded
   }
 
   get description(): string {
@@ -341,7 +341,7 @@ export class TextSession implements MemoryClient, Requester {
    * responses: a client that writes before it reads would then wait forever.
    */
   #updateReading(): void {
-    const behind = (this.#commandInProgress || this.#yielded) && !this.#throttled && !this.#waitsForClient
+    const behind = (this.#commandInProgress || this.#yielded) && !this.#hasBackpressure && !this.#waitsForClient
     if ((this.#inputHeld || behind) && this.#state === 'open') this.#socket.pause()
     else this.#socket.resume()
   }
@@ -357,7 +357,7 @@ export class TextSession implements MemoryClient, Requester {
     command.parse(bytes, start, end)
     if (command.problem !== null) {
       // The request of a browser. Its other lines could contain commands.
-      const http = isOfHttp(bytes, start, end)
+      const http = isHttpLine(bytes, start, end)
       if (http) this.#state = 'ending'
       this.#error(http ? 'This is not an HTTP server' : command.problem)
       this.#responded()
@@ -371,13 +371,13 @@ export class TextSession implements MemoryClient, Requester {
     }
     switch (command.name) {
       case 'get':
-        this.#ask(Op.Get, bytes)
+        this.#executeOnKey(Op.Get, bytes)
         break
       case 'set':
-        this.#ask(Op.Set, bytes)
+        this.#executeOnKey(Op.Set, bytes)
         break
       case 'delete':
-        this.#ask(Op.Delete, bytes)
+        this.#executeOnKey(Op.Delete, bytes)
         break
       case 'keys':
         this.#list()
@@ -398,7 +398,7 @@ export class TextSession implements MemoryClient, Requester {
     }
   }
 
-  #ask(code: Op, bytes: Buffer): void {
+  #executeOnKey(code: Op, bytes: Buffer): void {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
     const operation = this.#operation.reset(code).setKey(bytes, keyStart, keyEnd)
     if (code === Op.Set) operation.setValue(bytes, valueStart, valueEnd)
@@ -411,10 +411,9 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   #logIn(bytes: Buffer): void {
-    const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
-    const name = bytes.toString('utf8', keyStart, keyEnd) || DEFAULT_USER
+    const { user, password } = this.#command.credentials(bytes)
     this.#commandInProgress = true
-    this.#login.login(name, bytes.subarray(valueStart, valueEnd), (error) => {
+    this.#login.login(user || DEFAULT_USER, password, (error) => {
       if (error === null) this.#out.raw(OK)
       else this.#fail(error)
       this.#responded()
@@ -489,7 +488,7 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     this.#flush()
-    if (this.#throttled) this.#updateReading()
+    if (this.#hasBackpressure) this.#updateReading()
     else this.#context.clock.soon(this.#barrier.around(() => this.#nextPage()))
   }
 
@@ -549,10 +548,11 @@ export class TextSession implements MemoryClient, Requester {
 
   #report(nowMs: number): void {
     const operation = this.#operation
+    const isKeyCommand = operation.timing !== null
     this.#context.requests.add({
       protocol: 'text',
       command: this.#command.name,
-      key: operation.timing === null ? null : clientKey(operation.keyBytes()),
+      key: isKeyCommand ? clientKey(operation.keyBytes()) : null,
       clientAddress: this.#login.address,
       timing: (operation.timing ?? this.#timing.start(this.#sinceMs)).update(nowMs),
     })
@@ -565,7 +565,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#socket.write(out.toBuffer(), this.#written)
     if (out.length > WRITE_BYTES) this.#out = new ByteWriter()
     else out.reset()
-    if (this.#socket.writableLength >= this.#pauseBytes) this.#throttled = true
+    if (this.#socket.writableLength >= this.#backpressureBytes) this.#hasBackpressure = true
     this.#reportMemory()
   }
 
@@ -573,12 +573,12 @@ export class TextSession implements MemoryClient, Requester {
    * Called for each write. If the connection is closed, it is called with an error for each
    * remaining write, and no more commands may be executed.
    */
-  #outputLeft(error?: Error | null): void {
+  #onWritten(error?: Error | null): void {
     if (error != null || this.#socket.destroyed) return
     this.#activeMs = this.#context.clock.now()
     this.#reportMemory()
-    if (!this.#throttled || this.#socket.writableLength >= this.#pauseBytes) return
-    this.#throttled = false
+    if (!this.#hasBackpressure || this.#socket.writableLength >= this.#backpressureBytes) return
+    this.#hasBackpressure = false
     if (this.#scan !== null) {
       this.#updateReading()
       this.#nextPage()
@@ -591,7 +591,7 @@ export class TextSession implements MemoryClient, Requester {
     if (this.#ended) return
     this.#flush()
     this.#state = 'ended'
-    endGently(this.#socket, this.#context.clock)
+    halfClose(this.#socket, this.#context.clock)
   }
 
   #onClose(): void {
@@ -606,7 +606,7 @@ export class TextSession implements MemoryClient, Requester {
 }
 
 /** Whether the line is the request line or the `Host` header of an HTTP request. */
-function isOfHttp(bytes: Buffer, start: number, end: number): boolean {
+function isHttpLine(bytes: Buffer, start: number, end: number): boolean {
   const ending = bytes.toString('latin1', Math.max(start, end - VERSION_LENGTH), end)
   const beginning = bytes.toString('latin1', start, Math.min(end, start + HOST.length))
   return / HTTP\/1\.\d$/.test(ending) || beginning.toLowerCase() === HOST
@@ -616,7 +616,7 @@ function isOfHttp(bytes: Buffer, start: number, end: number): boolean {
  * Closes the own side and ignores further input. Destroys the socket if the client does not close
  * its side in time.
  */
-function endGently(socket: Socket, clock: Clock): void {
+function halfClose(socket: Socket, clock: Clock): void {
   socket.end(() => {
     const timer = clock.after(LINGER_MS, () => socket.destroy())
     socket.on('close', () => timer.cancel())

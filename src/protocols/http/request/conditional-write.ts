@@ -65,7 +65,7 @@ function readVersion(cache: UserCache, operation: Operation): Promise<Outcome> {
 async function write(cache: UserCache, operation: Operation): Promise<Outcome | null> {
   const outcome = await run(cache, operation)
   if (operation.code === Op.Expire && !outcome.existed) throw KEY_NOT_FOUND
-  return outcome.written || keepsExpiry(operation, outcome) ? outcome : null
+  return outcome.written || hadNoExpiryToRemove(operation, outcome) ? outcome : null
 }
 
 function newTag({ code }: Operation, outcome: Outcome): string | null {
@@ -73,7 +73,7 @@ function newTag({ code }: Operation, outcome: Outcome): string | null {
 }
 
 /** The entry had no expiry, and is to have none. */
-function keepsExpiry({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
+function hadNoExpiryToRemove({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
   if (code !== Op.Expire || expiry !== ExpiryMode.None) return false
   return (
     condition === Condition.Always || (outcome.ms === ms && outcome.counter === counter && outcome.writer === writer)

@@ -72,14 +72,14 @@ function crossOriginRefusal(request: HttpRequest, host: string): CacheError | nu
   if (site === 'same-origin') return null
   if (site === 'cross-site' || site === 'same-site') return new CacheError('FORBIDDEN', OTHER_ORIGIN)
   const origin = request.header('origin')
-  return origin === undefined || isOf(origin, host) ? null : new CacheError('FORBIDDEN', OTHER_HOST)
+  return origin === undefined || originHasHost(origin, host) ? null : new CacheError('FORBIDDEN', OTHER_HOST)
 }
 
 /**
  * Whether `origin` has this host. The default port may be omitted. The origin `null`, which
  * sandboxed pages send, has no host.
  */
-function isOf(origin: string, host: string): boolean {
+function originHasHost(origin: string, host: string): boolean {
   if (!URL.canParse(origin)) return false
   const { protocol, host: own } = new URL(origin)
   const asked = `${protocol}//${host}`

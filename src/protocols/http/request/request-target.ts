@@ -8,11 +8,11 @@
 import { CacheError } from '../../../model/errors.ts'
 
 /** Proxies may send `http://host/path` (RFC 9112, section 3.2.2). */
-const ORIGIN = /^https?:\/\/[^/?]*/i
+const SCHEME_AND_HOST = /^https?:\/\/[^/?]*/i
 
 /** Returns the path with the query, without scheme and host. */
 export function localTarget(url: string): string {
-  return url.startsWith('/') ? url : url.replace(ORIGIN, '')
+  return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '')
 }
 
 /** Returns the path, still encoded. */

@@ -6,7 +6,7 @@ import { promised } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
 import type { Exchange } from '../exchange.ts'
-import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
+import { type ObjectSchema, readProperties, readText } from '../json/json-properties.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
 import { BODY_ERRORS, type Route, type RouteParts } from './route.ts'
@@ -268,7 +268,7 @@ async function unregister({ cache }: RouteParts, exchange: Exchange): Promise<vo
 }
 
 function readAddress(body: Buffer): string {
-  const address = readText(readMembers(body, ADDRESS_BODY).get('address') as JsonScanner, 'address')
+  const address = readText(readProperties(body, ADDRESS_BODY).get('address') as JsonScanner, 'address')
   if (address.length > MAX_ADDRESS_BYTES) throw new CacheError('BODY_INVALID', 'the address is too long')
   return address.toString()
 }

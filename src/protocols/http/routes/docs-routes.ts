@@ -32,7 +32,7 @@ const FILES = [START_FILE, ...ASSETS.keys()]
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; font-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 /** The files change only with the version of the server. */
-const KEEP_FOR = 'public, max-age=3600'
+const FILE_CACHE_CONTROL = 'public, max-age=3600'
 
 const PAGE = `<!doctype html>
 <html lang="en">
@@ -157,12 +157,12 @@ function sendFile(exchange: Exchange, folder: string): void {
     return
   }
   if (name === START_FILE) {
-    exchange.header('cache-control', KEEP_FOR).send(200, SCRIPT_TYPE, START)
+    exchange.header('cache-control', FILE_CACHE_CONTROL).send(200, SCRIPT_TYPE, START)
   } else if (type === undefined) {
     throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
   } else {
     readFile(join(folder, name))
-      .then((bytes) => exchange.header('cache-control', KEEP_FOR).send(200, type, bytes))
+      .then((bytes) => exchange.header('cache-control', FILE_CACHE_CONTROL).send(200, type, bytes))
       .catch((cause: unknown) => exchange.fail(cause))
   }
 }

@@ -11,8 +11,8 @@ import { Entry, ValueKind } from '../../../model/entry.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
 import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import type { Exchange } from '../exchange.ts'
-import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
 import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pairs.ts'
+import { type ObjectSchema, readProperties, readText } from '../json/json-properties.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import { ACK, CACHE_TAG, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
@@ -171,9 +171,9 @@ export function keysRoutes(parts: RouteParts): Route[] {
 }
 
 function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: Buffer): void {
-  const members = readMembers(body, schema)
-  const key = readKey(members.get('key') as JsonScanner, limits.maxKeyBytes)
-  const { value, kind } = readValue(members.get('value') as JsonScanner, body, limits.maxValueBytes, key)
+  const properties = readProperties(body, schema)
+  const key = readKey(properties.get('key') as JsonScanner, limits.maxKeyBytes)
+  const { value, kind } = readValue(properties.get('value') as JsonScanner, body, limits.maxValueBytes, key)
   store(exchange, key, value, kind, () => {
     exchange.header('location', `/keys/${encodeURIComponent(key.toString())}`)
     exchange.send(201, JSON_TYPE, recordOf(key, entryOf(value, kind)))
@@ -182,7 +182,7 @@ function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: 
 
 function setBase64(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: Buffer): void {
   const key = exchange.key()
-  const scanner = readMembers(body, schema).get('value') as JsonScanner
+  const scanner = readProperties(body, schema).get('value') as JsonScanner
   readText(scanner, 'value')
   const value = decodeBase64(scanner)
   checkLength(value, limits.maxValueBytes, key)

@@ -54,14 +54,14 @@ import {
 const OK: Content = { type: 'text/plain', schema: { type: 'string' }, example: 'OK' }
 const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
 /** Routes of their own have these paths. */
-const RESERVED =
+const RESERVED_PATHS_NOTE =
   'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
 const TTL_HEADER = 'x-jackdaw-ttl-ms'
 const GONE: RouteResponse = { status: 204, description: 'The key does not exist now.', contents: [] }
 
-export function textRoutes(parts: RouteParts): Route[] {
+export function rawValueRoutes(parts: RouteParts): Route[] {
   const { limits } = parts.cache
-  const key = keyParameter(limits.maxKeyBytes, RESERVED)
+  const key = keyParameter(limits.maxKeyBytes, RESERVED_PATHS_NOTE)
   const shared = { path: '/v1/{key}', tag: 'texts' } as const
   const write = (method: Method, operationId: string, summary: string, content: Content): Route => ({
     ...shared,

@@ -10,7 +10,7 @@ import { INVALIDATION_ROUTES } from './invalidation-routes.ts'
 import { keysRoutes } from './keys-routes.ts'
 import { pairsRoutes } from './pairs-routes.ts'
 import { probeRoutes } from './probe-routes.ts'
-import { textRoutes } from './raw-value-routes.ts'
+import { rawValueRoutes } from './raw-value-routes.ts'
 import { allowOf, type Route, type RouteParts } from './route.ts'
 import { watchRoutes } from './watch-routes.ts'
 
@@ -40,7 +40,7 @@ export class RouteTable {
     const documented = [
       ...pairsRoutes(parts),
       ...batchRoutes(parts),
-      ...textRoutes(parts),
+      ...rawValueRoutes(parts),
       ...INVALIDATION_ROUTES,
       ...keysRoutes(parts),
       ...watchRoutes(parts),

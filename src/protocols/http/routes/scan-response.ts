@@ -28,7 +28,7 @@ export const SKIPPED_KEYS_HEADER = 'x-jackdaw-skipped-keys'
 /** Size of the first write and of each later one. */
 const CHUNK_BYTES = 64 * 1024
 /** A response with `limit` ends at this size, and links to the next page. */
-const MAX_GATHERED_BYTES = 4 * 1024 * 1024
+const MAX_PAGE_BYTES = 4 * 1024 * 1024
 
 export interface ScanResponseOptions {
   /** True: an object of keys and values. False: an array of keys. */
@@ -46,20 +46,20 @@ export class ScanResponse {
   readonly #scan: Scan
   readonly #options: ScanResponseOptions
   readonly #chunkBytes: number
-  readonly #gatheredBytes: number
+  readonly #maxPageBytes: number
   readonly #out = new ByteWriter()
   #count = 0
   #skipped = 0
   #lastKey: Buffer | null = null
   #stream: ResponseStream | null = null
-  #over = false
+  #ended = false
 
   constructor(exchange: Exchange, query: ScanQuery, options: ScanResponseOptions) {
     this.#exchange = exchange
     this.#scan = exchange.cache.scan(query, () => this.#out.length)
     this.#options = options
     this.#chunkBytes = Math.min(CHUNK_BYTES, options.maxBytes)
-    this.#gatheredBytes = Math.min(MAX_GATHERED_BYTES, options.maxBytes)
+    this.#maxPageBytes = Math.min(MAX_PAGE_BYTES, options.maxBytes)
     this.#out.u8(options.values ? OPEN_BRACE : OPEN_BRACKET)
   }
 
@@ -69,9 +69,9 @@ export class ScanResponse {
   }
 
   #next(): void {
-    if (this.#over) return
+    if (this.#ended) return
     this.#scan.next((error, page) => {
-      if (this.#over) return
+      if (this.#ended) return
       if (error !== null) this.#fail(error)
       else if (!this.#appendAll(page.entries)) this.#finish(true)
       else if (page.done) this.#finish(false)
@@ -83,7 +83,7 @@ export class ScanResponse {
   #appendAll(entries: readonly Entry[]): boolean {
     for (const entry of entries) {
       const { limit } = this.#options
-      if (limit !== null && (this.#count === limit || this.#out.length >= this.#gatheredBytes)) return false
+      if (limit !== null && (this.#count === limit || this.#out.length >= this.#maxPageBytes)) return false
       if (!isUtf8(entry.keyBytes())) {
         this.#skipped++
         continue
@@ -151,8 +151,8 @@ export class ScanResponse {
   }
 
   #end(): void {
-    if (this.#over) return
-    this.#over = true
+    if (this.#ended) return
+    this.#ended = true
     this.#scan.close()
     this.#out.recycle()
   }

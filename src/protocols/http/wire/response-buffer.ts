@@ -35,7 +35,7 @@ export class ResponseBuffer {
   append(sink: ResponseSink, before: string, body: Buffer, after: string = ''): void {
     const bytes = before.length + body.length + after.length
     if (bytes >= MIN_POOLED_BYTES) {
-      this.#sendLarge(sink, before, body, after)
+      this.#sendInOwnBuffer(sink, before, body, after)
       return
     }
     if (this.#length + bytes > BUFFER_BYTES) this.flush()
@@ -57,7 +57,7 @@ export class ResponseBuffer {
     if (!isFree) this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   }
 
-  #sendLarge(sink: ResponseSink, before: string, body: Buffer, after: string): void {
+  #sendInOwnBuffer(sink: ResponseSink, before: string, body: Buffer, after: string): void {
     this.flush()
     const buffer = buffers.take(before.length + body.length + after.length)
     const release = (): void => buffers.release(buffer)

@@ -21,27 +21,27 @@ export interface ObjectSchema extends Schema {
 /**
  * Returns a scanner for each member, positioned before its value. Throws `CacheError` BODY_INVALID.
  */
-export function readMembers(body: Buffer, schema: ObjectSchema): ReadonlyMap<string, JsonScanner> {
+export function readProperties(body: Buffer, schema: ObjectSchema): ReadonlyMap<string, JsonScanner> {
   if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
-  const members = new Map<string, JsonScanner>()
+  const properties = new Map<string, JsonScanner>()
   const scanner = new JsonScanner(body)
   scanner.expect(OPEN_BRACE, 'the object')
   if (!scanner.take(CLOSE_BRACE)) {
     do {
       const name = readName(scanner, schema)
-      if (members.has(name)) throw scanner.error(`duplicate member ${JSON.stringify(name)}`)
+      if (properties.has(name)) throw scanner.error(`duplicate member ${JSON.stringify(name)}`)
       scanner.expect(COLON, 'a colon')
       scanner.peek()
-      members.set(name, new JsonScanner(body, scanner.at))
+      properties.set(name, new JsonScanner(body, scanner.at))
       scanner.value(2)
     } while (scanner.take(COMMA))
     scanner.expect(CLOSE_BRACE, 'the end of the object')
   }
   if (scanner.peek() !== -1) throw scanner.error('unexpected data after the object')
   for (const name of schema.required) {
-    if (!members.has(name)) throw new CacheError('BODY_INVALID', `the body has no member ${JSON.stringify(name)}`)
+    if (!properties.has(name)) throw new CacheError('BODY_INVALID', `the body has no member ${JSON.stringify(name)}`)
   }
-  return members
+  return properties
 }
 
 /** Returns the text of a value that must be a string. */

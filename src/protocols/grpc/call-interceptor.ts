@@ -19,7 +19,7 @@ import type { Connections } from './connection.ts'
 import { type GrpcCounters, methodOf } from './grpc-stats.ts'
 import { CODE_KEY, statusOf } from './status.ts'
 
-export interface WatchContext {
+export interface InterceptorContext {
   readonly counters: GrpcCounters
   readonly clock: Clock
   readonly connections: Connections
@@ -36,16 +36,16 @@ type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 /** Methods with a single response and without side effects. */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
 
-export function watchCalls(context: WatchContext): ServerInterceptor {
-  return (method, call) => new WatchedCall(call, method, context)
+export function callInterceptor(context: InterceptorContext): ServerInterceptor {
+  return (method, call) => new InterceptedCall(call, method, context)
 }
 
-class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
+class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
   readonly #path: string
   readonly #isRequestStream: boolean
   readonly #isResponseStream: boolean
   readonly #mayWrite: boolean
-  readonly #context: WatchContext
+  readonly #context: InterceptorContext
   readonly #memory: CallMemory
   readonly #startMs: number
   #stopWaiting = (): void => {}
@@ -57,7 +57,7 @@ class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
   /** The next request of a stream is read when the response to the last one has been sent. */
   #readWaits = false
 
-  constructor(call: ServerInterceptingCallInterface, method: Method, context: WatchContext) {
+  constructor(call: ServerInterceptingCallInterface, method: Method, context: InterceptorContext) {
     super(call)
     this.#path = method.path
     this.#isRequestStream = method.requestStream
