@@ -18,11 +18,11 @@ import { pathOf } from './request/request-target.ts'
 
 export interface ProbeResult {
   readonly ok: boolean
-  /** One sentence for the response. */
+  /** Why the probe fails, as one sentence for the body of the response. */
   readonly reason: string
 }
 
-/** Called for every probe. The methods must be fast and must not throw. */
+/** The state of the member for probes. Both methods must be fast and must not throw. */
 export interface Health {
   ready(): ProbeResult
   started(): ProbeResult
@@ -36,7 +36,7 @@ export interface AdminOptions {
   readonly clientMemory: ClientMemory
 }
 
-/** Probes and scrapes are small, so slow requests are aborted. */
+/** Probes and metric scrapes are small, so a short timeout is enough for their connections. */
 const IDLE_TIMEOUT_MS = 10_000
 const MAX_HEAD_BYTES = 16 * 1024
 
@@ -46,8 +46,8 @@ export class AdminServer {
   readonly #guard = new RequestGuard()
   readonly #pages: ReadonlyMap<string, (connection: HttpConnection) => void>
   /**
-   * Shared by all requests in one turn of the event loop, because collecting metrics takes some
-   * milliseconds.
+   * The metrics text that all requests in one turn of the event loop share, because collecting the
+   * metrics takes some milliseconds.
    */
   #metricsText: Promise<string> | null = null
 
@@ -62,7 +62,7 @@ export class AdminServer {
     ])
     this.#listener = new HttpListener({
       ...options,
-      // A probe must not be refused.
+      // The number of connections has no limit, because a refused probe could restart the pod.
       maxClients: Number.POSITIVE_INFINITY,
       maxHeadBytes: MAX_HEAD_BYTES,
       idleTimeoutMs: IDLE_TIMEOUT_MS,
@@ -70,7 +70,9 @@ export class AdminServer {
     })
   }
 
-  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  /**
+   * Starts listening and returns the port. Port 0 selects a free one. Rejects if the port is taken.
+   */
   listen(host: string, port: number): Promise<number> {
     return this.#listener.listen(host, port)
   }

@@ -1,12 +1,14 @@
 /**
  * HTTP connection: one client's socket. It passes one request at a time to its handler, and frames
- * the response (RFC 9112). So responses are in order, and a pipeline waits as bytes.
+ * the response (RFC 9112). So responses are in order, and pipelined requests wait as unparsed
+ * input.
  *
  * The limits are those of RESP connections. If a client does not read its responses, its requests
  * are not executed, but its input is still read. Input, the body and output count as client memory,
  * whose limits close the connection. `check` closes a connection that is idle or too slow.
  *
- * After malformed input, the rest is dropped, because it could belong to another client of a proxy.
+ * After a malformed request, the connection drops all further input, because the start of the next
+ * request is unknown (request smuggling).
  */
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
@@ -28,7 +30,7 @@ import { RequestBody } from './wire/request-body.ts'
 import type { ResponseBuffer, ResponseSink } from './wire/response-buffer.ts'
 import { contentTypeLines, type HeadEndings, headerLine, statusLine } from './wire/response-head.ts'
 
-/** Shared by the connections of a listener. */
+/** The settings and buffers that all connections of one listener share. */
 export interface ConnectionContext {
   readonly clock: Clock
   readonly logger: Logger
@@ -40,11 +42,14 @@ export interface ConnectionContext {
   readonly idleTimeoutMs: number
   readonly counters: { malformedTotal: number }
   /**
-   * Returns the handler of a new connection. It is called for the head of each request, and must
-   * respond exactly once, now or later. If it throws, the connection is closed.
+   * Returns the request handler for a new connection. The handler is called for the head of each
+   * request, and must respond exactly once, now or later. If it throws, the connection is closed.
    */
   readonly handlerOf: (connection: HttpConnection) => () => void
-  /** `draining`: each response ends its connection. `closing`: idle connections are closed too. */
+  /**
+   * The state of the listener. While it is `draining`, each response ends its connection. While it
+   * is `closing`, idle connections are closed too.
+   */
   state: 'open' | 'draining' | 'closing'
 }
 
@@ -58,18 +63,27 @@ export interface ConnectionContext {
  */
 type State = 'head' | 'serving' | 'body' | 'discarding' | 'ended' | 'closed'
 
-/** While a request is served, the socket is read up to this amount of input. */
+/**
+ * Reading from the socket pauses when more unparsed input than this waits behind the current
+ * request (backpressure).
+ */
 const MAX_WAITING_INPUT_BYTES = 64 * 1024
-/** No request begins while the socket has not accepted this many bytes. */
+/**
+ * Backpressure: the next request is not parsed while this many bytes of earlier responses wait for
+ * the socket.
+ */
 const MAX_UNSENT_BYTES = 64 * 1024
 
 export class HttpConnection implements MemoryClient, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
   readonly account: ClientAccount
-  /** For the current response. */
+  /** Reserves client memory for the current response if that response is large. */
   readonly room: Room
-  /** For Top: the `User-Agent`, and the number of requests. Set by the handler. */
+  /**
+   * The client's `User-Agent` and its number of requests, for the list of clients in `GET /top`.
+   * The request handler sets both.
+   */
   name = ''
   requests = 0
   /** Called if the connection closes before the current response has ended. */
@@ -79,7 +93,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   /** Memory that the handler holds for the current request and for its response. */
   heldInputBytes = 0
   heldOutputBytes = 0
-  /** `Grant.loss` of the current request. Set by the handler. */
+  /**
+   * Returns an error if the user of the current request has lost a permission since the request
+   * began. The request handler sets this function.
+   */
   lossOfRights: () => CacheError | null = () => null
   readonly #context: ConnectionContext
   readonly #parser: RequestParser
@@ -94,24 +111,34 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   #maxBodyBytes = 0
   #bodyDone: Done<Buffer> = () => {}
   #isBodyTooLarge = false
-  /** The client sends its body only after `100 Continue`. */
+  /** True while the client waits for `100 Continue` before it sends its body. */
   #expectsContinue = false
-  /** Header lines of the current response. */
+  /** The header lines that `header()` has collected for the current response. */
   #headers = ''
-  /** How the body of a response in progress is sent: in chunks, until the close, or not (HEAD). */
+  /**
+   * How the body of a streamed response is sent: in chunks, unframed until the connection closes
+   * (HTTP/1.0), or not at all (HEAD). `null` if no stream is in progress.
+   */
   #stream: 'chunked' | 'plain' | 'omitted' | null = null
   #working = false
-  /** Work continues at the end of this turn of the event loop. */
+  /** True while `#work` is scheduled to continue after other connections have been served. */
   #yielded = false
-  /** The last read filled the buffer, so the next one may follow in the same turn. */
+  /**
+   * True if the last read filled the read buffer, so that another read may follow in the same turn
+   * of the event loop.
+   */
   #lastReadFull = false
-  /** Reading is paused because the input of all clients exceeds its memory limit. */
+  /**
+   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
+   */
   #inputHeld = false
   #inputEnded = false
-  /** By `Clock.now`: the last traffic, and the first byte of the current request. */
+  /** The times (`Clock.now`) of the last traffic, and of the first byte of the current request. */
   #activeMs: number
   #requestSinceMs = 0
-  /** Bytes sent at the last check, to see whether the client reads. */
+  /**
+   * The total of bytes sent at the last `check`. If the total grows, the client is still reading.
+   */
   #sentBytes = 0
 
   constructor(accepted: Socket, context: ConnectionContext) {
@@ -129,7 +156,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       this.onGone()
       this.#proceed()
     })
-    // 'close' follows every error.
+    // Socket errors need no handling, because a 'close' event follows each of them.
     this.socket.on('error', () => {})
     this.socket.on('close', () => this.#onClose())
   }
@@ -153,11 +180,11 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Receives the body, which is valid until the response has ended. Fails with `BODY_TOO_LARGE`,
-   * `TOO_MUCH_INPUT` or the error of `lossOfRights`.
+   * Receives the request body and passes it to `done`. The buffer is valid until the response has
+   * ended. Fails with `BODY_TOO_LARGE`, `TOO_MUCH_INPUT` or the error of `lossOfRights`.
    *
-   * If the body is malformed or late, the connection responds by itself, and
-   * `done` is not called. A handler that responds without this call discards the body.
+   * If the body is malformed or late, the connection responds by itself, and `done` is not called.
+   * If a handler responds without calling `readBody`, the body is discarded.
    */
   readBody(maxBytes: number, done: Done<Buffer>): void {
     if (this.#state !== 'serving') return
@@ -196,7 +223,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#finish()
   }
 
-  /** Begins a response of unknown length with status 200. `trailer`: the name of its trailer. */
+  /**
+   * Begins a streamed response with status 200. `trailer` is the name of the trailer field to
+   * announce, if any.
+   */
   beginStream(type: string, trailer: string | null): void {
     if (this.#state !== 'serving') return
     const { method, version } = this.request
@@ -237,7 +267,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#finish()
   }
 
-  /** Resets a connection with an incomplete response, which the client could take for complete. */
+  /**
+   * Closes the connection at once. If a response is incomplete, the socket is reset, because after
+   * a normal close the client could take the response for complete.
+   */
   destroy(): void {
     if (this.#state === 'closed') return
     this.#context.output.flush()
@@ -255,8 +288,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Applies a change of the users. A request that is being executed may have had an effect, so its
-   * connection is closed instead of an error response.
+   * Ends the current request if its user has lost a permission. A request that is already executing
+   * may have had an effect, so its connection is closed without an error response.
    */
   renewUser(): void {
     const loss = this.#state === 'body' || this.#state === 'serving' ? this.lossOfRights() : null
@@ -286,10 +319,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     const sent = writeAtOnce(socket, buffer, start, end)
     if (sent === end || !socket.writable) return true
     const bytes = buffer.subarray(sent, end)
-    // A write that has to wait is copied, so that it does not occupy the shared buffer. Over TLS,
-    // every write ends later.
+    // Bytes that must queue behind an earlier write are copied, so that the shared response buffer
+    // can be reused. Over TLS, every write is asynchronous and needs the copy.
     const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)
-    // A callback would cost each write a tick.
+    // The write has no callback, because Node would schedule a `process.nextTick` for each one.
     socket.write(isCopied ? Buffer.from(bytes) : bytes)
     if (socket.writableLength === 0) return true
     this.#context.clock.soon(() => this.#settle())
@@ -327,7 +360,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       this.#waitingInput.push(shared, 0, length)
     } else {
       this.#setInput(length === shared.length ? shared : shared.subarray(0, length))
-      // Reads of one turn share one time slice.
+      // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
+      // cannot starve other connections.
       if (!this.#lastReadFull) this.#timeSlice.begin(this.#activeMs)
       this.#lastReadFull = isFull
       if (!this.#yielded) this.#work()
@@ -346,7 +380,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     return this.#input.length - this.#at + this.#waitingInput.heldBytes
   }
 
-  /** Whether the connection waits for input, and not for the handler or for the client to read. */
+  /**
+   * Whether the connection can parse more input now. False while it waits for the request handler,
+   * or for the client to read earlier responses.
+   */
   get #wantsInput(): boolean {
     const state = this.#state
     return state === 'head' ? this.outputBytes < MAX_UNSENT_BYTES : state === 'body' || state === 'discarding'
@@ -376,7 +413,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     }
   }
 
-  /** Acts on what the parser has found. */
+  /**
+   * Takes the next step after a piece of input was parsed: refuses invalid input, completes a body,
+   * or calls the request handler for a new head.
+   */
   #advance(): void {
     const { state } = this.#parser
     if (state === 'malformed') {
@@ -411,14 +451,18 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   /** Returns the head of the response, and decides whether the connection stays open after it. */
   #head(status: number, lines: string): string {
     const { state, endings } = this.#context
-    // A client that has not been told to continue may send its body or the next request.
+    // The connection closes if the listener drains, or if the client still waits for `100
+    // Continue`: its next bytes could then be either the body or a new request.
     if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
     const head = statusLine(status) + this.#headers + lines + endings.get(this.request.keepAlive)
     this.#headers = ''
     return head
   }
 
-  /** Called at the end of a response. */
+  /**
+   * Releases the memory of the request after its response, and then closes the connection or
+   * prepares it for the next request.
+   */
   #finish(): void {
     this.onAbort = null
     this.#body.release()
@@ -437,7 +481,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#state = 'head'
   }
 
-  /** Ends the connection because of its input. */
+  /**
+   * Closes the connection after invalid or late input. Sends the error, unless the request already
+   * has a response.
+   */
   #refuse(error: CacheError): void {
     this.#context.counters.malformedTotal++
     if (this.#state !== 'discarding') this.#context.output.append(this, errorResponse(error), NO_BYTES)
@@ -458,14 +505,20 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#waitingInput.clear()
   }
 
-  /** Called after an event other than input. The next request never begins within the caller. */
+  /**
+   * Records activity and schedules further work after an event other than input, such as the end of
+   * a response. The next request starts asynchronously, never on the caller's stack.
+   */
   #proceed(): void {
     if (this.#working) return
     this.#activeMs = this.#context.clock.now()
     this.#settle()
   }
 
-  /** Plans further work and reports the memory. */
+  /**
+   * Schedules the parsing of waiting input, or closes the connection if the client has ended its
+   * input. Then pauses or resumes reading, and reports the memory in use.
+   */
   #settle(): void {
     if (this.#state === 'closed') return
     if (this.#wantsInput && !this.#yielded) {
@@ -497,8 +550,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Pauses reading while this member has work to do for the client. Unread responses are no reason
-   * to pause: a client that writes before it reads would wait forever.
+   * Pauses reading while too much input waits for this member (backpressure). Unread responses are
+   * no reason to pause: a client that writes its whole pipeline before it reads would deadlock.
    */
   #updateReading(): void {
     const isBehind = this.#inputBytes > MAX_WAITING_INPUT_BYTES && (this.#yielded || this.outputBytes === 0)
@@ -506,7 +559,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     else if (this.socket.isPaused()) this.socket.resume()
   }
 
-  /** The body is not released, because the handler may still use it. */
+  /**
+   * Cleans up after the socket has closed. The buffer of the request body is not returned to the
+   * pool, because the request handler may still use it.
+   */
   #onClose(): void {
     this.#state = 'closed'
     this.#stream = null

@@ -8,19 +8,22 @@ import { KEY_NOT_FOUND } from '../requests/user-cache.ts'
 import { JSON_TYPE } from './request/media-type.ts'
 import { statusLine } from './wire/response-head.ts'
 
-/** Returns `INTERNAL`, with the cause, for any error that is not a `CacheError`. */
+/** Returns a `CacheError` unchanged, and wraps any other error in one with the code `INTERNAL`. */
 export function toCacheError(error: unknown): CacheError {
   if (error instanceof CacheError) return error
   return new CacheError('INTERNAL', 'internal error: the server log has the cause', { cause: error })
 }
 
-/** Returns a complete HTTP response that closes its connection, as Latin-1. */
+/** Returns a complete HTTP error response with `Connection: close`, as a Latin-1 string. */
 export function errorResponse(error: CacheError): string {
   const body = errorBody(error)
   return `${statusLine(error.row.http)}Connection: close\r\nContent-Type: ${JSON_TYPE}\r\nContent-Length: ${body.length}\r\n\r\n${body.toString('latin1')}`
 }
 
-/** Misses are as frequent as hits. */
+/**
+ * The body of the response to a cache miss is built once, because misses can be as frequent as
+ * hits.
+ */
 const NOT_FOUND_BODY = Buffer.from(`{"error":${errorObject(KEY_NOT_FOUND)}}`)
 
 export function errorBody(error: CacheError): Buffer {

@@ -35,37 +35,47 @@ import { keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
 import { bodyOf, type CheckedRoute, refusalOfHead } from './request/route-check.ts'
 import type { HttpRequest } from './wire/request.ts'
 
-/** Browsers then ask for user and password, also for requests of `/docs` (RFC 7617). */
+/**
+ * The `WWW-Authenticate` header of a 401 response. `Basic` makes browsers ask for user and password
+ * (RFC 7617), also for requests that the page `/docs` sends.
+ */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
 const PUBLIC_NAME =
   'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
   'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
 
-/** What an exchange needs of a route. */
+/** The fields of a route that an `Exchange` needs to check a request and call its handler. */
 export interface ServedRoute extends CheckedRoute {
   /** The part of the path before its parameter. */
   readonly prefix: string
   readonly handle: (exchange: Exchange, body: Buffer) => void | Promise<void>
 }
 
-/** Shared by all exchanges of a server. */
+/** The services and settings that the exchanges of all connections of a server share. */
 export interface ExchangeContext extends ClientLoginParts {
   readonly logger: Logger
   readonly counters: HttpCounters
   readonly requests: RequestLog
   readonly maxBodyBytes: number
-  /** Returns the route of a request. Otherwise it responds and returns `null`. */
+  /**
+   * Returns the route of a request. If no route matches, this function sends the response itself
+   * and returns `null`.
+   */
   readonly routeOf: (exchange: Exchange) => ServedRoute | null
 }
 
 export class Exchange implements Requester {
   readonly context: ExchangeContext
   readonly request: HttpRequest
-  /** The path of the request, still encoded. */
+  /** The path of the request, still percent-encoded. */
   path = ''
-  /** For the callbacks of a route. The methods of `cache` apply it themselves. */
+  /**
+   * Catches exceptions in the callbacks of a route, so that they end only this request. The methods
+   * of `cache` already wrap their callbacks in this barrier.
+   */
   readonly barrier = new FaultBarrier((error) => {
-    // After another error, the route may still use the exchange and the body.
+    // An unexpected exception closes the connection, because the route may still be using this
+    // exchange and the body, which the next request would reuse.
     if (error instanceof CacheError) this.fail(error)
     else this.#connection.fail(error)
   })
@@ -77,7 +87,7 @@ export class Exchange implements Requester {
   #route: ServedRoute | null = null
   #query: Query | null = null
   #cache: UserCache | null = null
-  /** The grant from which `#cache` was made. */
+  /** The result of the login (user and permissions) for which `#cache` was created. */
   #grant: Grant | null = null
   #usesCache = false
 
@@ -101,7 +111,8 @@ export class Exchange implements Requester {
     this.#timing.start()
     const refusal = this.#guard.refusalOf(request)
     if (refusal !== null) {
-      // The input after an ambiguous request could belong to another client of a proxy.
+      // The connection closes after an ambiguous request, because the start of the next request is
+      // unknown (request smuggling).
       if (refusal.code === 'REQUEST_INVALID') request.keepAlive = false
       this.fail(refusal)
       return
@@ -136,7 +147,7 @@ export class Exchange implements Requester {
   }
 
   readonly #onBody: Done<Buffer> = (error, body) => {
-    // The time that a client needs to send its body does not make the request slow.
+    // The timing restarts here, so that a slow upload does not count as a slow request.
     this.#timing.start()
     if (error === null) this.#handle(body)
     else this.fail(error)
@@ -162,12 +173,12 @@ export class Exchange implements Requester {
     return this.#route
   }
 
-  /** The route in metrics. */
+  /** The path template of the route, as a label for metrics. `other` if no route matched. */
   get route(): HttpRoute {
     return this.#route?.path ?? 'other'
   }
 
-  /** The part of the path that the parameter of the route matches, still encoded. */
+  /** The part of the path that the parameter of the route matches, still percent-encoded. */
   get pathParameter(): string {
     return this.path.slice(this.#served.prefix.length)
   }
@@ -204,7 +215,10 @@ export class Exchange implements Requester {
     return this.request.method === 'HEAD'
   }
 
-  /** The cache as the user may use it. It stays the same during a request. */
+  /**
+   * The cache, restricted to the permissions of the logged-in user. The object stays the same
+   * during a request.
+   */
   get cache(): UserCache {
     if (this.#cache === null) throw new Error(`${this.route} has no permission, so it has no user`)
     this.#usesCache = true
@@ -240,7 +254,7 @@ export class Exchange implements Requester {
     return this
   }
 
-  /** The body is copied. */
+  /** Sends a complete response. `body` is copied, so the caller may reuse it. */
   send(status: number, type: string, body: Buffer | string): void {
     this.#count(status)
     this.#connection.respond(status, type, typeof body === 'string' ? Buffer.from(body) : body)
@@ -257,7 +271,7 @@ export class Exchange implements Requester {
     this.send(status, TEXT_TYPE, text)
   }
 
-  /** For responses without a body, such as 204 and 304. */
+  /** Sends a response without a body, such as 204 or 304. */
   sendNothing(status: number): void {
     this.#count(status)
     this.#connection.respond(status, null, NO_BYTES)
@@ -285,11 +299,15 @@ export class Exchange implements Requester {
     this.send(error.row.http, JSON_TYPE, this.#hasCommands ? commandErrorBody(error) : errorBody(error))
   }
 
-  /** `fail` does this itself. */
+  /**
+   * Records an error in the log of refused commands. `fail` calls this method, so only a route that
+   * builds its own error response needs it.
+   */
   reportRefusal({ code, reason }: CacheError): void {
     const route = this.#route
     const { name } = this.#connection
-    // A browser asks for icons, and sends its password only after an error.
+    // Some errors are routine for browsers, which request icons that do not exist, and send a
+    // password only after a 401 response.
     const isBrowsing = (code === 'UNAUTHENTICATED' || code === 'ROUTE_NOT_FOUND') && name.startsWith('Mozilla/')
     this.context.requests.refusals.add({
       protocol: 'http',
@@ -309,9 +327,11 @@ export class Exchange implements Requester {
     const { durationMs } = this.#timing.update()
     counters.count(route, status, durationMs / 1000)
     const key = this.#cache?.firstKey ?? null
-    // The key may be a part of the body, which an idle connection must not keep.
+    // The reference to the key is cleared, because the key can be a view of the request body, which
+    // an idle connection must not keep in memory.
     if (this.#cache !== null) this.#cache.firstKey = null
-    // Probes and pages do not use the cache. Top must not fill the slow log that it shows.
+    // The slow log and traces omit requests that do not use the cache, such as probes. They also
+    // omit `/top`, which would fill the slow log that it shows.
     if (!this.#usesCache || route === '/top') return
     const traceparent = requests.isTracing ? request.header('traceparent') : undefined
     if ((durationMs < requests.thresholdMs || this.#hasCommands) && traceparent === undefined) return

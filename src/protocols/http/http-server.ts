@@ -24,19 +24,27 @@ export interface HttpServerOptions {
   readonly commands: RouteParts['commands']
   readonly clock: Clock
   readonly logger: Logger
-  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  /**
+   * The slow log, traces and log of refused commands that all protocol servers of a member share.
+   * Default: a log for this server alone.
+   */
   readonly requests?: RequestLog
   readonly observe: ObserveRequest
-  /** Called by `/ready` and `/v1/readiness`. Must be fast and must not throw. */
+  /** Returns the readiness for `/ready` and `/v1/readiness`. Must be fast and must not throw. */
   readonly ready: () => ReadyState
-  /** See `RouteParts.overview`. */
+  /** Provides the state of the cluster for the first page of the console. */
   readonly overview: RouteParts['overview']
   readonly top: RouteParts['top']
   /** Version of Jackdaw, for `/openapi.json`. */
   readonly version: string
-  /** Requests for the paths of the admin port are told its number. */
+  /**
+   * The number of the admin port. The 404 response for paths such as `/metrics` names it as a hint.
+   */
   readonly adminPort: number
-  /** Larger bodies are rejected with 413. In base64, a value takes 4/3 of its size. */
+  /**
+   * Maximum size of a request body. A larger one is rejected with 413. A value in base64 needs 4/3
+   * of its size.
+   */
   readonly maxBodyBytes: number
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
@@ -48,18 +56,18 @@ export interface HttpServerOptions {
    * server closes.
    */
   readonly idleTimeoutMs: number
-  /**
-   * If this many bytes of responses wait for a client that does not read, its requests are not
-   * executed. One more response may be added.
-   */
+  /** Maximum size of the response that a search or a read of several keys builds in memory. */
   readonly outputBufferLimitBytes: number
 }
 
-/** For the other headers and the rest of the request line. */
+/**
+ * The space in a request head for everything but the key: the headers and the rest of the request
+ * line.
+ */
 const HEADER_BYTES = 16 * 1024
 /** Maximum length of a percent-encoded byte. */
 const PERCENT_ENCODED_BYTES = 3
-/** Paths that people and tools try on this port. */
+/** Paths of metrics and probes that are often requested on the client port by mistake. */
 const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
 
 export class HttpServer {
@@ -86,7 +94,9 @@ export class HttpServer {
     options.access.onChange(() => this.#listener.renewUsers())
   }
 
-  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  /**
+   * Starts listening and returns the port. Port 0 selects a free one. Rejects if the port is taken.
+   */
   listen(host: string, port: number): Promise<number> {
     return this.#listener.listen(host, port)
   }
@@ -104,7 +114,7 @@ export class HttpServer {
     return this.#listener.close(graceMs)
   }
 
-  /** Counters since the start. */
+  /** Returns the counters since the start of the server. */
   stats(): HttpStats {
     return { ...this.#counters.stats(), ...this.#listener.stats() }
   }

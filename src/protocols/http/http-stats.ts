@@ -34,15 +34,18 @@ const HTTP_ROUTES = [
   '/top',
   'other',
 ] as const
-/** The path template, never the path of a request. `other`: no route matched. */
+/**
+ * The label of a route in metrics: its path template, never the path of a request. `other` means
+ * that no route matched.
+ */
 export type HttpRoute = (typeof HTTP_ROUTES)[number]
 
 const STATUS_CLASSES = ['2xx', '3xx', '4xx', '5xx'] as const
 export type StatusClass = (typeof STATUS_CLASSES)[number]
 
 /**
- * Called once for each response, when its head is passed to the socket. `seconds` is the time since
- * the request could be handled.
+ * Called once for each response, when its head is sent. `seconds` is the time since the request had
+ * arrived completely.
  */
 export type ObserveRequest = (route: HttpRoute, status: number, seconds: number) => void
 

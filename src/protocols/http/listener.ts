@@ -27,11 +27,16 @@ export interface ListenerOptions
   readonly tls?: ClientTls | undefined
 }
 
-/** Interval of the checks of time limits, unless a quarter of the idle timeout is shorter. */
+/**
+ * How often the timeouts of all connections are checked, unless a quarter of the idle timeout is
+ * shorter.
+ */
 const CHECK_MS = 1000
-/** After the listener is closed, requests may still arrive on idle connections. */
+/**
+ * How long idle connections stay open after `close()`, because a request may already be on its way.
+ */
 const LAST_REQUESTS_MS = 500
-/** Interval in which connections are closed afterwards, as they become idle. */
+/** How often a closing listener looks for connections that have become idle, to close them. */
 const CLOSING_CHECK_MS = 20
 
 export class HttpListener {
@@ -62,7 +67,9 @@ export class HttpListener {
     )
   }
 
-  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  /**
+   * Starts listening and returns the port. Port 0 selects a free one. Rejects if the port is taken.
+   */
   async listen(host: string, port: number): Promise<number> {
     await once(this.#server.listen({ host, port }), 'listening')
     this.#server.on('error', (error) => this.#options.logger.warn({ err: error }, 'an HTTP listener failed'))
@@ -91,7 +98,10 @@ export class HttpListener {
     for (const timer of [closing, deadline, this.#checkTimer]) timer?.cancel()
   }
 
-  /** Applies a change of the users to the requests in progress. */
+  /**
+   * Ends the requests in progress whose user has lost a permission. Called after the users have
+   * changed.
+   */
   renewUsers(): void {
     for (const connection of this.#connections) connection.renewUser()
   }

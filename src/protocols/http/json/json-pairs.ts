@@ -28,20 +28,23 @@ export const MAX_PAIRS = 100_000
 /** Memory that a pair uses while its request runs: many times the smallest pair in a body. */
 const PAIR_BYTES = 450
 
-/** Maximum number of keys in a list. */
+/** Maximum number of keys in the array that `POST /get` and `POST /delete` receive. */
 export const MAX_KEYS = 10_000
 
 const BASE64_NAME = Buffer.from('$base64')
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /**
- * After this many pairs or bytes, about 2 ms of work, other requests are served. A single value is
- * never divided.
+ * One call of `PairReader.read` parses at most this many pairs or bytes, about 2 ms of work, so
+ * that other requests are served in between. A single value is never divided.
  */
 const SLICE_PAIRS = 500
 const SLICE_BYTES = 64 * 1024
 
-/** Reads one body in slices. Must not be used after an error. */
+/**
+ * Parses the key-value pairs of one request body, one slice for each call of `read`. Must not be
+ * used after an error.
+ */
 export class PairReader {
   readonly #body: Buffer
   readonly #ttlMs: number | null
@@ -49,10 +52,16 @@ export class PairReader {
   readonly #ack: AckMode
   readonly #requester: Requester | null
   readonly #scanner: JsonScanner
-  /** The position of each key in `requests`. `null` while there is at most one. */
+  /**
+   * The index of each key in `requests`, to find duplicate keys. The map is created only for the
+   * second pair.
+   */
   #indexes: Map<string, number> | null = null
   #begun = false
-  /** Keys and values may be views of the body. Complete when `read` has returned true. */
+  /**
+   * The parsed writes, complete once `read` has returned true. Their keys and values may be views
+   * of the body.
+   */
   readonly requests: SetRequest[] = []
 
   /**
@@ -115,7 +124,10 @@ export class PairReader {
     this.requests[index] = { key, value, kind, ttlMs: this.#ttlMs, ack: this.#ack, requester: this.#requester }
   }
 
-  /** Returns the position of an earlier pair with the key, or the next free one. */
+  /**
+   * Returns the index in `requests` of an earlier pair with the same key, or else the next free
+   * index.
+   */
   #indexOf(key: Buffer): number {
     const first = this.requests[0]
     if (first === undefined) return 0
@@ -132,7 +144,7 @@ export class PairReader {
   }
 }
 
-/** Returns the text of a string that is a key. */
+/** Reads a JSON string as a cache key. Throws `KEY_INVALID` if the key is empty or too long. */
 export function readKey(scanner: JsonScanner, maxKeyBytes: number): Buffer {
   scanner.string('a key')
   const key = scanner.text()
@@ -143,7 +155,10 @@ export function readKey(scanner: JsonScanner, maxKeyBytes: number): Buffer {
   return key
 }
 
-/** Returns a value of any kind in the form that is stored. `key` is for error messages. */
+/**
+ * Reads a JSON value and returns the bytes to store: a string unescaped, `{"$base64":"..."}`
+ * decoded, and anything else as its JSON text. `key` is only used in error messages.
+ */
 export function readValue(
   scanner: JsonScanner,
   body: Buffer,
@@ -167,7 +182,7 @@ export function readValue(
   return { value, kind }
 }
 
-/** Returns the value of a body that is one JSON value. */
+/** Returns the bytes to store for a request body that consists of one JSON value. */
 export function readBodyValue(body: Buffer, maxValueBytes: number, key: Buffer): { value: Buffer; kind: ValueKind } {
   if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
   const scanner = new JsonScanner(body)
@@ -203,7 +218,9 @@ export function checkLength(value: Buffer, maxValueBytes: number, key: Buffer): 
   )
 }
 
-/** Decodes the last string as base64 (RFC 4648, section 4, with padding). */
+/**
+ * Decodes the string that the scanner has just read as base64 (RFC 4648, section 4, with padding).
+ */
 export function decodeBase64(scanner: JsonScanner): Buffer {
   const text = scanner.text().toString('latin1')
   if (text.length % 4 !== 0 || !BASE64.test(text)) throw scanner.error('expected standard base64 with padding')
@@ -227,7 +244,10 @@ function decodeObject(body: Buffer, start: number, end: number): Buffer | null {
   return decodeBase64(scanner)
 }
 
-/** A name that is longer than any escaped form of `$base64` is not decoded. */
+/**
+ * Whether the string that the scanner has just read is `$base64`. A string is not decoded if it is
+ * too long for that, even with 6 bytes for each escaped character.
+ */
 function isBase64Name(scanner: JsonScanner): boolean {
   return scanner.stringEnd - scanner.stringStart <= BASE64_NAME.length * 6 && scanner.text().equals(BASE64_NAME)
 }

@@ -1,8 +1,8 @@
 /**
- * Reads a request body that is a JSON object with known member names, and returns a scanner for
+ * Reads a request body that is a JSON object with known property names, and returns a scanner for
  * each value.
  *
- * The schema in the OpenAPI document defines the members. Unknown and duplicate members are
+ * The schema in the OpenAPI document defines the properties. Unknown and duplicate properties are
  * rejected.
  */
 import { isUtf8 } from 'node:buffer'
@@ -10,7 +10,10 @@ import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, JsonScanner, OPEN_BRACE, QUOTE } from '../../requests/json-scanner.ts'
 import type { Schema } from '../request/parameter.ts'
 
-/** An object with all `required` members and no others than `properties`. */
+/**
+ * The JSON Schema of an object that has all `required` properties, and none that `properties` does
+ * not list.
+ */
 export interface ObjectSchema extends Schema {
   readonly type: 'object'
   readonly required: readonly string[]
@@ -19,7 +22,8 @@ export interface ObjectSchema extends Schema {
 }
 
 /**
- * Returns a scanner for each member, positioned before its value. Throws `CacheError` BODY_INVALID.
+ * Returns a scanner for each property, positioned before its value. Throws `CacheError`
+ * BODY_INVALID.
  */
 export function readProperties(body: Buffer, schema: ObjectSchema): ReadonlyMap<string, JsonScanner> {
   if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
@@ -52,7 +56,8 @@ export function readText(scanner: JsonScanner, name: string): Buffer {
 }
 
 /**
- * A name that is longer than any escaped form of a known name is not copied into the error message.
+ * Reads a property name, and throws if the schema does not list it. A name is not decoded if it is
+ * too long to be a known one, even with 6 bytes for each escaped character.
  */
 function readName(scanner: JsonScanner, { properties }: ObjectSchema): string {
   scanner.string('a member name')

@@ -14,14 +14,14 @@ const BACKSLASH = 0x5c
 const BASE64_OPEN = Buffer.from('{"$base64":"')
 const BASE64_CLOSE = Buffer.from('"}')
 
-/** The escape sequence of each byte inside a string. Undefined if the byte needs none. */
+/** The JSON escape sequence for each byte value, or `undefined` if the byte needs none. */
 const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
   needsEscape(byte) ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)) : undefined,
 )
 
 /**
- * Long strings are examined in blocks, each of them copied here. V8 compiles a loop over a constant
- * array without checks of its bounds, which saves more than the copy costs.
+ * `isPlainString` copies long strings block by block into this constant array. V8 compiles a loop
+ * over a constant array without bounds checks, which saves more time than the copy costs.
  */
 const BLOCK_BYTES = 16 * 1024
 const BLOCK_WORDS = new Int32Array(BLOCK_BYTES / 4)
@@ -39,7 +39,7 @@ export function valueAsJson(entry: Entry): Buffer {
 }
 
 /**
- * Whether the JSON form of a value is the value itself between quotes. False if it is not ASCII.
+ * Whether a value is an ASCII string that needs no escaping, so that quotes around it make it JSON.
  */
 export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boolean {
   return kind !== ValueKind.Json && isPlain(value, valueStart, valueEnd)
@@ -58,7 +58,10 @@ function isPlain(value: Buffer, valueStart: number, valueEnd: number): boolean {
   return true
 }
 
-/** For ASCII: adding 0x60 sets the highest bit of each byte from 0x20 on. */
+/**
+ * Whether `BLOCK`, which must be ASCII, has a byte below 0x20. The loop tests four bytes at a time:
+ * adding 0x60 sets the highest bit of exactly those bytes that are at least 0x20.
+ */
 function blockHasControlByte(): boolean {
   let all = -1
   for (let i = 0; i < BLOCK_BYTES / 4; i += 4) {
@@ -90,7 +93,7 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
   out.u8(QUOTE)
 }
 
-/** Appends the value of an entry. */
+/** Appends the value of an entry to `out` as JSON. */
 export function appendValue(out: ByteWriter, entry: Entry): void {
   const { value, valueStart, valueEnd } = entry
   if (entry.kind === ValueKind.Json) out.raw(value, valueStart, valueEnd)
@@ -103,7 +106,10 @@ export function appendBytes(out: ByteWriter, bytes: Buffer, start: number, end: 
   else appendStringValue(out, bytes, start, end)
 }
 
-/** Appends any value that is not JSON: escaped if it is UTF-8, otherwise in base64. */
+/**
+ * Appends a string value as JSON: quoted and escaped if it is UTF-8, otherwise as
+ * `{"$base64":"..."}`.
+ */
 function appendStringValue(out: ByteWriter, value: Buffer, valueStart: number, valueEnd: number): void {
   if (isUtf8(value.subarray(valueStart, valueEnd))) {
     appendString(out, value, valueStart, valueEnd)

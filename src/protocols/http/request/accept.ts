@@ -6,8 +6,9 @@ import Negotiator from 'negotiator'
 const CHARSET = /;\s*charset=[^,;]*/gi
 
 /**
- * `offers` are media types in lower case without parameters. Returns the first one if the client
- * accepts none of them, because a response is more useful than a 406 error.
+ * Returns the one of `offers` that the `Accept` header prefers. `offers` are media types in lower
+ * case without parameters. If the client accepts none, the result is the first offer, because a
+ * response is more useful than a 406 error.
  */
 export function preferred<T extends string>(accept: string | undefined, offers: readonly [T, ...T[]]): T {
   if (accept === undefined || accept === '*/*' || accept === offers[0]) return offers[0]

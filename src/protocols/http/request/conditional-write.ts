@@ -1,9 +1,10 @@
 /**
  * Conditional write: a write that depends on `If-Match` and `If-None-Match`.
  *
- * The headers may list many versions, but an operation can check only one. So the current version
- * is read and compared here, and the write requires exactly this version. If another client has
- * written in between, both steps are repeated.
+ * The headers may list many versions, but an operation can check only one. So the write is an
+ * optimistic read-modify-write: this module reads the current version, compares it with the
+ * headers, and writes only if the key still has that version. If another client has written in
+ * between, it tries again.
  */
 
 import { Condition, ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
@@ -13,15 +14,16 @@ import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
 /**
- * After this many attempts, the client receives `try_again`, because other clients write the key
- * too often.
+ * A conditional write fails with `try_again` if other clients have changed the key during this many
+ * attempts in a row.
  */
 const MAX_ATTEMPTS = 10
 
 /**
- * `operation` is a SET, DELETE or EXPIRE without a condition, or has `Condition.IfLease`. Its
- * buffers must stay unchanged until the promise is settled. Returns the entity tag of the new
- * value, or `null` if there is none.
+ * Executes a SET, DELETE or EXPIRE if the preconditions hold, and otherwise throws
+ * `PRECONDITION_FAILED`. `operation` may have no condition of its own except `Condition.IfLease`,
+ * and its buffers must stay unchanged until the promise is settled. Returns the entity tag of the
+ * new value, or `null` if there is none.
  */
 export async function writeIf(
   cache: UserCache,
@@ -61,7 +63,7 @@ function readVersion(cache: UserCache, operation: Operation): Promise<Outcome> {
   return run(cache, get)
 }
 
-/** Returns `null` if nothing was written. */
+/** Executes the operation and returns its outcome, or `null` if the operation wrote nothing. */
 async function write(cache: UserCache, operation: Operation): Promise<Outcome | null> {
   const outcome = await run(cache, operation)
   if (operation.code === Op.Expire && !outcome.existed) throw KEY_NOT_FOUND
@@ -72,7 +74,10 @@ function newTag({ code }: Operation, outcome: Outcome): string | null {
   return code === Op.Delete ? null : formatEntityTag(outcome)
 }
 
-/** The entry had no expiry, and is to have none. */
+/**
+ * Whether an operation that wrote nothing still counts as a success, because it was to remove the
+ * TTL of an entry that has none.
+ */
 function hadNoExpiryToRemove({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
   if (code !== Op.Expire || expiry !== ExpiryMode.None) return false
   return (

@@ -10,9 +10,9 @@
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion, type Version } from '../../../model/version.ts'
 
-/** The value of `If-Match` or `If-None-Match`. */
+/** The parsed value of an `If-Match` or `If-None-Match` header. */
 export interface EntityTags {
-  /** `*`: matches any value. */
+  /** True if the header is `*`, which matches every version. */
   readonly any: boolean
   /** The listed tags with their quotes, without `W/`. */
   readonly tags: ReadonlySet<string>
@@ -26,8 +26,8 @@ export function formatEntityTag(version: Version): string {
 }
 
 /**
- * `header` is for the error message. Throws `CacheError` REQUEST_INVALID if `text` is neither `*`
- * nor a list of tags.
+ * Parses the value of the header with the name `header`. Throws `CacheError` REQUEST_INVALID if
+ * `text` is neither `*` nor a list of entity tags.
  */
 export function parseEntityTags(header: string, text: string): EntityTags {
   const tags = new Set<string>()
@@ -49,7 +49,7 @@ export function parseEntityTags(header: string, text: string): EntityTags {
   return { any: false, tags }
 }
 
-/** The conditions of a request. `null` if the header is absent. */
+/** The conditional headers of a request. A field is `null` if its header is absent. */
 export interface Preconditions {
   readonly ifMatch: EntityTags | null
   readonly ifNoneMatch: EntityTags | null

@@ -1,4 +1,7 @@
-/** The headers for leases (see `protocols/requests/lease-reads.ts`). */
+/**
+ * The HTTP headers for leases. A lease lets one client compute a missing value while others wait
+ * for it (see `protocols/requests/lease-reads.ts`).
+ */
 import { MAX_REFRESH_MS } from '../../../cache/operation.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { parseVersion, type Version } from '../../../model/version.ts'

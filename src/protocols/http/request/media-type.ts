@@ -7,12 +7,12 @@ export const OCTETS_TYPE = 'application/octet-stream'
 /** In `RouteBody.types`, this entry accepts every media type. */
 export const ANY_TYPE = '*/*'
 
-/** The formats of `/get/{key}`. The first one is the default. */
+/** The media types in which `/get/{key}` can return a value. The first one is the default. */
 export const VALUE_FORMS = [JSON_FORM, 'text/plain', OCTETS_TYPE] as const
 
 /**
- * Every route with a body accepts these types as its default one, because `curl -d` sends the form
- * type, and many clients send plain text.
+ * Every route with a body treats these media types as its default type, because `curl -d` sends the
+ * form type, and many clients send JSON as plain text.
  */
 export const DEFAULT_BODY_TYPES: readonly string[] = ['application/x-www-form-urlencoded', 'text/plain']
 

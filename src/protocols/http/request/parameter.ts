@@ -20,18 +20,23 @@ export type Schema = Readonly<Record<string, unknown>>
 export interface Parameter<T> {
   readonly name: string
   readonly in: 'path' | 'query' | 'header'
-  /** Default: only parameters in the path are required. */
+  /**
+   * Whether the OpenAPI document marks the parameter as required. By default, only parameters in
+   * the path are.
+   */
   readonly required?: boolean
   readonly description: string
   readonly schema: Schema
   readonly example?: string | number | boolean
-  /** The error for an invalid value. */
+  /** The error code that the OpenAPI document lists for an invalid value. */
   readonly error: ErrorCode
-  /** Throws `CacheError`. */
+  /**
+   * Converts the text of the parameter to its value. Throws `CacheError` if the text is invalid.
+   */
   parse(text: string): T
 }
 
-/** Maximum value of `limit`. */
+/** Maximum value of the query parameter `limit`, the number of entries in one page of a search. */
 const MAX_LIMIT = 10_000
 
 export const TTL: Parameter<number> = {
@@ -43,7 +48,10 @@ export const TTL: Parameter<number> = {
   parse: parseTtlMs,
 }
 
-/** Returns `null` for `none`. */
+/**
+ * The `ttl` of a `PATCH` request, parsed to milliseconds. The value `none` is parsed to `null`,
+ * which removes the TTL.
+ */
 export const NEW_TTL: Parameter<number | null> = {
   name: 'ttl',
   in: 'query',
@@ -58,7 +66,10 @@ export const NEW_TTL: Parameter<number | null> = {
 const INTEGER_PATTERN = '^-?\\d{1,19}$'
 const INTEGER = new RegExp(INTEGER_PATTERN)
 
-/** Kept as text, because JavaScript numbers have fewer digits. */
+/**
+ * The amount of an increment. The value stays a string, because a JavaScript number cannot hold
+ * every 64-bit integer.
+ */
 export const BY: Parameter<string> = {
   name: 'by',
   in: 'query',
@@ -71,7 +82,10 @@ export const BY: Parameter<string> = {
   },
 }
 
-/** The exchange selects the database itself. */
+/**
+ * The database of a request. Routes only list this parameter: `Exchange` reads it and selects the
+ * database before it calls the route.
+ */
 export const DATABASE = integerParameter(
   'database',
   'The database, as for `SELECT` of Redis. Default: 0. Others need the permission `select`.',
@@ -79,7 +93,6 @@ export const DATABASE = integerParameter(
   DATABASES - 1,
 )
 
-/** When a write is acknowledged. */
 export const ACK: Parameter<AckMode> = {
   name: 'ack',
   in: 'query',
@@ -94,7 +107,7 @@ export const ACK: Parameter<AckMode> = {
   },
 }
 
-/** How old the result of a read may be. */
+/** The staleness that a read accepts from a replica, parsed to milliseconds. */
 export const MAX_STALE: Parameter<number> = {
   name: 'max-stale',
   in: 'query',
@@ -119,14 +132,14 @@ export const SUFFIX = bytesParameter('suffix', 'The end of the key.')
 
 const TAG_LIMITS = `Up to ${MAX_TAGS} tags of up to ${MAX_TAG_BYTES} bytes, separated by commas.`
 
-/** Returns the list for `Operation.setTags`. */
+/** The tags of a write, parsed to the encoded list that `Operation.setTags` takes. */
 export const CACHE_TAG: Parameter<Buffer> = {
   name: 'Cache-Tag',
   in: 'header',
   description: `Tags for \`POST /invalidate\`. They replace those of the old value. ${TAG_LIMITS}`,
   schema: { type: 'string' },
   error: 'TAG_INVALID',
-  // Node.js returns each byte of a header as one character.
+  // The HTTP parser decodes headers as Latin-1, so the same encoding restores their bytes.
   parse: (text) => tagList(splitTags(text, 'latin1')),
 }
 
@@ -170,7 +183,10 @@ export const LIMIT = integerParameter(
   MAX_LIMIT,
 )
 
-/** The start of a page: the last key of the previous page in base64url. */
+/**
+ * Returns the parameter `cursor` of a paginated search. A cursor is the last key of the previous
+ * page in base64url.
+ */
 export function cursorParameter(maxKeyBytes: number): Parameter<Buffer> {
   return {
     name: 'cursor',
@@ -198,10 +214,16 @@ export const IF_NONE_MATCH = tagsParameter(
 )
 
 const MAX_AGE = /^max-age(?:=(.*))?$/i
-/** RFC 9111 recommends that servers also accept a quoted number. */
+/**
+ * Matches the seconds of `max-age`, with or without quotes. RFC 9111 recommends that recipients
+ * accept both.
+ */
 const SECONDS = /^("?)(\d+)\1$/
 
-/** Returns the time to live in ms from `max-age`, or `null` without this directive. */
+/**
+ * The `Cache-Control` header of a write, parsed to the TTL in milliseconds that `max-age` gives, or
+ * to `null` without that directive.
+ */
 export const CACHE_CONTROL: Parameter<number | null> = {
   name: 'Cache-Control',
   in: 'header',
@@ -221,8 +243,8 @@ export const CACHE_CONTROL: Parameter<number | null> = {
 }
 
 /**
- * The rest of the path. `keyOf` in request-target.ts reads it, because routers decode keys to
- * strings.
+ * Describes the key in a path for the OpenAPI document. Routes read the key as bytes with
+ * `Exchange.key()`, so `parse` is never called.
  */
 export function keyParameter(maxKeyBytes: number, slash: string = 'A slash may be encoded or not.'): Parameter<never> {
   return {
@@ -296,7 +318,10 @@ function tagsParameter(name: string, description: string): Parameter<EntityTags>
   }
 }
 
-/** Ignores empty elements and the spaces around the others (RFC 9110, section 5.6.1). */
+/**
+ * Splits a comma-separated list of tags. Empty elements and surrounding spaces are ignored (RFC
+ * 9110, section 5.6.1).
+ */
 function splitTags(text: string, encoding: BufferEncoding): Buffer[] {
   return (text.match(/[^, \t](?:[^,]*[^, \t])?/g) ?? []).map((tag) => Buffer.from(tag, encoding))
 }

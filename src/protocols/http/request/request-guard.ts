@@ -25,15 +25,24 @@ const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TR
 
 /** Host and port as in RFC 3986. The host may be empty. */
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
-/** An IPv6 address, an IPv4 address, or a name that is not in the public DNS. */
+/**
+ * Matches hosts that DNS rebinding cannot use: IP addresses, names without a dot, and
+ * `*.localhost`.
+ */
 const LOCAL_HOST = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.localhost)(?::\d*)?$/i
 
 const OTHER_ORIGIN = 'web pages of another origin cannot change data'
 const OTHER_HOST = `${OTHER_ORIGIN}: Origin differs from Host. A proxy must forward the Host header with its port`
 
-/** Checks the requests of one connection, which normally repeat their `Host`. */
+/**
+ * Checks the requests of one connection. The guard remembers the last valid `Host` header, because
+ * requests normally repeat it.
+ */
 export class RequestGuard {
-  /** Whether the last valid `Host` has a dot and is not `*.localhost` (RFC 6761). */
+  /**
+   * Whether the last valid `Host` can be a name in the public DNS: it has a dot, and is neither an
+   * IP address nor `*.localhost` (RFC 6761).
+   */
   isPublicName = false
   #host = ''
 
@@ -54,7 +63,8 @@ export class RequestGuard {
     const host = request.header('host') ?? (version === '1.0' ? '' : null)
     if (host === null) return 'an HTTP/1.1 request needs a Host header'
     if (host !== this.#host) {
-      // Several values are joined with a space, which no host contains.
+      // Repeated `Host` headers also fail this test, because they are joined with a comma and a
+      // space.
       if (!HOST.test(host)) return 'the Host header is not a valid host, or is given more than once'
       this.#host = host
       this.isPublicName = !LOCAL_HOST.test(host)

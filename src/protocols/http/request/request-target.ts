@@ -7,7 +7,10 @@
  */
 import { CacheError } from '../../../model/errors.ts'
 
-/** Proxies may send `http://host/path` (RFC 9112, section 3.2.2). */
+/**
+ * Matches the scheme and host of an absolute target such as `http://host/path`, which proxies may
+ * send (RFC 9112, section 3.2.2).
+ */
 const SCHEME_AND_HOST = /^https?:\/\/[^/?]*/i
 
 /** Returns the path with the query, without scheme and host. */
@@ -15,7 +18,7 @@ export function localTarget(url: string): string {
   return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '')
 }
 
-/** Returns the path, still encoded. */
+/** Returns the path of a request target without the query, still percent-encoded. */
 export function pathOf(target: string): string {
   const query = target.indexOf('?')
   return query === -1 ? target : target.slice(0, query)
@@ -43,7 +46,10 @@ function decodeKey(encoded: string): Buffer {
 export class Query {
   readonly #parameters = new Map<string, string>()
 
-  /** Throws `QUERY_INVALID`, also for a parameter that is not one of `known`. */
+  /**
+   * Parses the query of `target`. Throws `QUERY_INVALID` if a parameter is badly encoded, repeated,
+   * or not one of `known`.
+   */
   constructor(target: string, known: readonly { readonly name: string; readonly in: string }[]) {
     const question = target.indexOf('?')
     if (question === -1 || question === target.length - 1) return

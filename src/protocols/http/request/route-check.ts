@@ -18,17 +18,24 @@ export interface CheckedRoute {
 }
 
 /**
- * A route must refuse these headers unless it supports them. If it ignored them, a write would lose
- * its condition or its tags. A read may ignore conditions, which browsers and proxies send.
+ * A request with one of these headers is refused unless its route supports the header. If the
+ * header were ignored, a write would lose its condition or its tags. A read may ignore `If-Match`
+ * and `If-None-Match`, which browsers and proxies send on their own.
  */
 const READ_HEADERS: readonly Parameter<unknown>[] = [LEASE]
 const WRITE_HEADERS: readonly Parameter<unknown>[] = [IF_MATCH, IF_NONE_MATCH, LEASE, LEASE_TOKEN, CACHE_TAG]
 
 const BYTE_ORDER_MARK = Buffer.from('\ufeff')
-/** Some libraries send this with every POST. */
+/**
+ * Matches the bodies that count as empty, because some HTTP libraries send `{}` or `null` with
+ * every POST.
+ */
 const EMPTY_JSON = /^(?:\{\}|null)?$/
 
-/** Returns `null` if the body may be read and the route may be called. */
+/**
+ * Returns the error for request headers that the route cannot honour, or `null` if the request may
+ * proceed.
+ */
 export function refusalOfHead({ method, parameters, body }: CheckedRoute, request: HttpRequest): CacheError | null {
   for (const header of method === 'GET' ? READ_HEADERS : WRITE_HEADERS) {
     if (request.header(header.name) === undefined || parameters.includes(header)) continue
@@ -39,7 +46,8 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
     return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
   }
-  // RFC 9110, section 14.5: otherwise the part would replace the whole value.
+  // A partial write is refused (RFC 9110, section 14.5), because the part would replace the whole
+  // value.
   if (request.header('content-range') !== undefined) {
     return new CacheError('REQUEST_INVALID', 'Content-Range is not supported: send the whole value in one request')
   }
@@ -51,8 +59,8 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
 
 /**
  * Returns the body without a byte order mark, which some Windows tools write before JSON (RFC 8259,
- * section 8.1). Throws `BODY_INVALID` if the route has no body: `POST /flush` with a prefix in the
- * body would delete all keys.
+ * section 8.1). Throws `BODY_INVALID` if the route expects no body. Otherwise `POST /flush` would
+ * ignore a prefix in its body and delete all keys.
  */
 export function bodyOf({ body: expected }: CheckedRoute, request: HttpRequest, body: Buffer): Buffer {
   if (body.length === 0) return body

@@ -6,10 +6,10 @@ import { CacheError } from '../../../model/errors.ts'
 
 const MS_BY_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
-/** Ten years of 365 days. */
+/** The longest TTL that a request may set: ten years of 365 days. */
 export const MAX_TTL_MS = 10 * 365 * 86_400_000
 
-/** As a regular expression. */
+/** The syntax of a duration, as a string so that the OpenAPI document can use it too. */
 export const TTL_PATTERN = '^(\\d+(?:\\.\\d+)?)(ms|s|m|h|d)?$'
 const TTL = new RegExp(TTL_PATTERN)
 
@@ -20,7 +20,8 @@ export function parseDurationMs(text: string): number | null {
 }
 
 /**
- * Throws `CacheError` TTL_INVALID if `text` is not a duration, is below 1 ms or exceeds ten years.
+ * Parses a TTL to milliseconds. Throws `CacheError` TTL_INVALID if `text` is not a duration, is
+ * below 1 ms or exceeds ten years.
  */
 export function parseTtlMs(text: string): number {
   const ms = parseDurationMs(text)

@@ -2,7 +2,8 @@
  * Batch routes: several keys in one request. `POST /get` returns their values, `POST /delete`
  * deletes them. `POST /set`, which writes several keys, is in pairs-routes.ts.
  *
- * Each key is read or deleted by itself, so other clients can write in between.
+ * A batch is not atomic: each key is read or deleted separately, and other clients can write in
+ * between.
  */
 import { type OnOutcome, Op, Operation } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'

@@ -35,7 +35,10 @@ const RANGES: Parameter<boolean> = {
   },
 }
 
-/** The rest of the path. */
+/**
+ * Describes the address in the path for the OpenAPI document. The handler reads it with
+ * `Exchange.key()`, so `parse` is never called.
+ */
 const ADDRESS: Parameter<never> = {
   name: 'address',
   in: 'path',
@@ -53,7 +56,7 @@ const TEXT: Schema = { type: 'string' }
 const FLAG: Schema = { type: 'boolean' }
 const ADDRESS_OR_NULL: Schema = { type: ['string', 'null'] }
 
-/** An object that has all these properties. */
+/** Returns the JSON Schema of an object in which all these properties are required. */
 function objectOf(properties: Readonly<Record<string, Schema>>): Schema {
   return { type: 'object', required: Object.keys(properties), properties }
 }

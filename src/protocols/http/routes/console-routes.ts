@@ -23,7 +23,7 @@ import {
 import { sendKeyList } from './key-list.ts'
 import { CACHE_ERRORS, type Route, type RouteParts } from './route.ts'
 
-/** Next to the bundle of the server, or in the source folder. */
+/** The places of the console's files: next to the bundled server, or in the source tree. */
 const ASSET_FOLDERS = ['console', 'src/console/dist'] as const
 
 const ASSETS: ReadonlyMap<string, string> = new Map([
@@ -138,7 +138,10 @@ const TOP_EXAMPLE = {
   memory: [{ name: 'cart:', database: 0, isNested: false, keys: 120, keysWithoutTtl: 0, bytes: 48_000 }],
 }
 
-/** Steps are counted since 1970. */
+/**
+ * The last history sample that the console already has. A step is the number of a sampling
+ * interval, counted from the Unix epoch.
+ */
 const AFTER = integerParameter(
   'after',
   'Return only samples after this step. Default: those of the last 15 minutes.',
@@ -301,7 +304,8 @@ async function sendFile(exchange: Exchange, folder: string): Promise<void> {
   const name = exchange.pathParameter
   const type = ASSETS.get(name)
   if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
-  // Browsers ask again after an update of the server.
+  // `no-cache` makes browsers request the file again, so they get the new one after an update of
+  // the server.
   exchange.header('cache-control', 'no-cache')
   exchange.send(200, type, await readFile(join(folder, name)))
 }

@@ -17,7 +17,7 @@ import type { Parameter } from '../request/parameter.ts'
 import { openApiText } from './openapi.ts'
 import type { Route } from './route.ts'
 
-/** The folder of Swagger UI: next to the bundle, or in the npm package. */
+/** The places of Swagger UI's files: next to the bundled server, or in the npm package. */
 const ASSET_FOLDERS = ['swagger-ui', 'node_modules/@fastify/swagger-ui/static'] as const
 
 const SCRIPT_TYPE = 'text/javascript; charset=utf-8'
@@ -31,7 +31,10 @@ const FILES = [START_FILE, ...ASSETS.keys()]
 
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; font-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-/** The files change only with the version of the server. */
+/**
+ * The `Cache-Control` header of Swagger UI's files, which change only with the version of the
+ * server.
+ */
 const FILE_CACHE_CONTROL = 'public, max-age=3600'
 
 const PAGE = `<!doctype html>
@@ -53,9 +56,9 @@ const PAGE = `<!doctype html>
 `
 
 /**
- * The page omits what only generated clients need: HEAD, and the logins, because the browser asks
- * for a password if there is one. By default, `validatorUrl` sends the document to an external
- * service.
+ * The script that starts Swagger UI. It hides the HEAD operations and the login forms, because the
+ * browser itself asks for a password. `validatorUrl: null` stops Swagger UI from sending the
+ * document to an external service.
  */
 const START = `fetch('/openapi.json').then((response) => response.json()).then((spec) => {
   delete spec.components.securitySchemes
@@ -88,7 +91,8 @@ const FILE: Parameter<never> = {
 }
 
 /**
- * `routes` are all other routes. The document also contains the routes that this function returns.
+ * Returns the documentation routes. The OpenAPI document that they serve describes `routes` and the
+ * documentation routes themselves.
  */
 export function docsRoutes(routes: readonly Route[], version: string): Route[] {
   const folder = assetFolder()

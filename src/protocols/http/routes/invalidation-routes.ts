@@ -1,4 +1,4 @@
-/** Invalidation routes: `/invalidate` deletes all keys that belong together. */
+/** Invalidation routes: `/invalidate` deletes all keys with a given prefix or tag. */
 import { CacheError } from '../../../model/errors.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'

@@ -1,6 +1,7 @@
 /**
- * Key list: the first keys with a prefix and a suffix, with their types and times to live, and how
- * many there are. The search ends after `MAX_COUNTED_KEYS` keys, so that its cost has a limit.
+ * Key list for the console: the first keys with a prefix and a suffix, with their types and times
+ * to live, and how many there are. The search ends after `MAX_COUNTED_KEYS` keys, so that its cost
+ * has a limit.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -14,7 +15,10 @@ import { JSON_TYPE } from '../request/media-type.ts'
 
 const MAX_COUNTED_KEYS = 10_000
 
-/** `nowMs` is cluster time. */
+/**
+ * Responds with the first `limit` keys that match `query`, and with the number of matches. `nowMs`
+ * is the cluster time, from which the remaining TTLs are computed.
+ */
 export async function sendKeyList(
   exchange: Exchange,
   query: Omit<ScanQuery, 'values'>,
@@ -27,7 +31,7 @@ export async function sendKeyList(
   const add = (entry: Entry): void => {
     count++
     const key = entry.keyBytes()
-    // JSON has no bytes that are not UTF-8.
+    // A key that is not UTF-8 is counted but not listed, because a JSON string cannot hold it.
     if (shown.length === limit || !isUtf8(key)) return
     const { kind, expiresAtMs } = entry
     shown.push({

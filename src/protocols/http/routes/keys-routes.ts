@@ -1,6 +1,6 @@
 /**
- * Key routes: a key and its value as members of a JSON object. `/keys` uses JSON values, `/v1/keys`
- * base64.
+ * Key routes: a key and its value as properties of a JSON object. `/keys` uses JSON values,
+ * `/v1/keys` base64.
  */
 
 import type { Limits } from '../../../cache/cache.ts'

@@ -24,11 +24,13 @@ All routes use the same keys. A key is UTF-8 text. A value is a string or JSON. 
 
 Errors have the form \`{"error":{"code","message"}}\`, and \`{"error":"ERR ..."}\` for Redis commands. A rejected request changed nothing, unless the error code says otherwise. \`POST /set\` can fail after it has stored some of the pairs; the response then lists the other keys.`
 
-/** Errors of every route, because the request guard runs before routing. */
+/**
+ * The errors that any route can return, because `RequestGuard` checks every request before routing.
+ */
 const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID']
 const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN', 'BODY_INVALID']
 
-/** Errors of every route that needs a permission. */
+/** The errors that any route with a permission can return. */
 const CACHE_ROUTE_ERRORS: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'QUERY_INVALID']
 
 const SECURITY_SCHEMES = {
@@ -95,7 +97,7 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
   },
 }
 
-/** Returns the document as JSON. */
+/** Returns the OpenAPI document for `routes` as JSON text. */
 export function openApiText(routes: readonly Route[], version: string): string {
   const paths: Record<string, Record<string, unknown>> = {}
   for (const route of routes) {
@@ -119,7 +121,7 @@ function operationOf(route: Route): Record<string, unknown> {
   return {
     operationId,
     tags: [tag],
-    // Unlike descriptions, summaries are not Markdown.
+    // Backticks are removed, because OpenAPI summaries are plain text and not Markdown.
     summary: summary.replaceAll('`', ''),
     ...(description === undefined ? {} : { description }),
     ...(parameters.length === 0 ? {} : { parameters: parameters.map(parameterOf) }),
@@ -132,13 +134,17 @@ function operationOf(route: Route): Record<string, unknown> {
             content: Object.fromEntries(body.contents.map((content) => [content.type, contentOf(content)])),
           },
         }),
-    // An empty object: a login is only needed if users are configured.
+    // The empty object makes the login optional in OpenAPI. A login is only needed if users are
+    // configured.
     security: permission === null ? [] : [{}, { basic: [] }, { bearer: [] }],
     responses: responsesOf(route),
   }
 }
 
-/** The operation for HEAD: the responses of the GET route, without bodies. */
+/**
+ * Returns the OpenAPI operation for HEAD, which has the responses of the GET route without their
+ * bodies.
+ */
 function headOf(route: Route): Record<string, unknown> {
   const operation = operationOf(route)
   const responses = Object.entries(operation['responses'] as Record<string, { description: string; headers?: unknown }>)

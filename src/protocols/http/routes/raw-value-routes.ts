@@ -1,5 +1,6 @@
 /**
- * Value routes: `/v1/{key}` is one value of any type, and `/flush` deletes all.
+ * Value routes: `/v1/{key}` reads and writes one value as the body of a message, and `/flush`
+ * deletes all keys.
  *
  * The content type of a write only says whether the value is JSON, and is not stored. A value that
  * was served as HTML or SVG could run scripts in the origin of the console, with its user's login.
@@ -53,7 +54,7 @@ import {
 
 const OK: Content = { type: 'text/plain', schema: { type: 'string' }, example: 'OK' }
 const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
-/** Routes of their own have these paths. */
+/** The note in the OpenAPI document about keys whose path below `/v1/` belongs to another route. */
 const RESERVED_PATHS_NOTE =
   'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
 const TTL_HEADER = 'x-jackdaw-ttl-ms'
@@ -219,7 +220,8 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
 
 async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
   const { maxValueBytes } = cache.limits
-  // The operation of the exchange would keep the value while the connection is idle.
+  // A new `Operation` is needed here: the one that the exchange reuses would keep the value in
+  // memory while the connection is idle.
   const operation = new Operation().reset(Op.Set).setKey(exchange.key()).setValue(body)
   if (mediaTypeOf(exchange.request.header('content-type')) === JSON_FORM) {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)

@@ -16,14 +16,14 @@ import { watchRoutes } from './watch-routes.ts'
 
 export interface RoutePath {
   readonly path: string
-  /** The part of the path before its parameter. Empty if it has none. */
+  /** The part of the path template before its parameter. Empty if the template has no parameter. */
   readonly prefix: string
   readonly methods: ReadonlyMap<string, Route & ServedRoute>
-  /** The `Allow` header. */
+  /** The value of the `Allow` header, which lists the methods of this path. */
   readonly allow: string
 }
 
-/** The target of `OPTIONS *`. */
+/** The entry for `OPTIONS *`, which asks for the methods of the whole server. */
 const WHOLE_SERVER: RoutePath = {
   path: '*',
   prefix: '',
@@ -33,7 +33,10 @@ const WHOLE_SERVER: RoutePath = {
 
 export class RouteTable {
   readonly paths: readonly RoutePath[]
-  /** By the second character of the path. Plain paths come first, then the longest prefix. */
+  /**
+   * The paths, grouped by their first character after the slash. Within a group, paths without a
+   * parameter come first, and then the others by descending length of their prefix.
+   */
   readonly #byInitial: ReadonlyMap<number, readonly RoutePath[]>
 
   constructor(parts: RouteParts, version: string) {
@@ -61,18 +64,27 @@ export class RouteTable {
   }
 }
 
-/** Returns the routes for documentation. Their handlers have no cache and must not be called. */
+/**
+ * Returns all routes, to generate documentation. Their handlers have no cache and must not be
+ * called.
+ */
 export function routeTable(): readonly RoutePath[] {
   const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } }
   return new RouteTable({ cache } as RouteParts, '').paths
 }
 
-/** Hashing the whole path would cost more than the few comparisons that remain. */
+/**
+ * Returns the code of the first character after the slash. A lookup by this character and a few
+ * comparisons are faster than hashing the whole path.
+ */
 function initialOf(path: string): number {
   return path.length < 2 ? 0 : path.charCodeAt(1)
 }
 
-/** Only a key may contain slashes. */
+/**
+ * Whether the path of a request matches a path template. `{key}` may contain slashes, and other
+ * parameters may not.
+ */
 function matches({ prefix, path: template }: RoutePath, path: string): boolean {
   if (prefix === '') return path === template
   if (!path.startsWith(prefix)) return false

@@ -1,6 +1,6 @@
 /**
- * Route: one path and method as data. The server finds and validates requests with these rows,
- * and generates the `Allow` header and the OpenAPI document from them.
+ * Route: one path and method as data. The server finds and validates requests with these
+ * definitions, and generates the `Allow` header and the OpenAPI document from them.
  *
  * Every GET route also supports HEAD, and every path supports OPTIONS, without rows of their own.
  */
@@ -27,11 +27,14 @@ export interface Content {
 export interface RouteBody {
   readonly description: string
   /**
-   * The accepted media types in lower case. The first one is the default. `DEFAULT_BODY_TYPES` are
-   * accepted, too.
+   * The accepted media types in lower case. The first one applies if a request has no
+   * `Content-Type`, or one of `DEFAULT_BODY_TYPES`.
    */
   readonly types: readonly [string, ...string[]]
-  /** The documented formats. Generated clients work best with a single one. */
+  /**
+   * The body formats that the OpenAPI document shows. Generated clients work best with a single
+   * one.
+   */
   readonly contents: readonly Content[]
   readonly required: boolean
 }
@@ -44,37 +47,46 @@ export interface RouteResponse {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** May throw, or reject with, `CacheError`. `body` is empty for a route without a body. */
+/**
+ * Serves one request. A handler may throw, or reject with, `CacheError`. `body` is empty for a
+ * route without a body.
+ */
 export type Handler = (exchange: Exchange, body: Buffer) => void | Promise<void>
 
 export interface Route {
   readonly method: Method
   /** The path template, also used in metrics. `{key}` matches the rest of the path. */
   readonly path: Exclude<HttpRoute, 'other'>
-  /** `null`: the route needs no login. */
+  /** The permission that the user must have, or `null` if the route needs no login. */
   readonly permission: Permission | null
   readonly operationId: string
   readonly tag: string
-  /** A sentence without a full stop. */
+  /** The title of the route in the OpenAPI document: one sentence without a full stop. */
   readonly summary: string
   readonly description?: string
   readonly parameters: readonly Parameter<unknown>[]
   readonly body?: RouteBody
   readonly responses: readonly RouteResponse[]
-  /** In addition to `EVERY_ROUTE` and the errors of the parameters. */
+  /**
+   * The errors that are specific to this route. openapi.ts adds the errors of all routes, and those
+   * of the parameters.
+   */
   readonly errors: readonly ErrorCode[]
   readonly handle: Handler
 }
 
 export interface ReadyState {
   readonly ok: boolean
-  /** One sentence for the response. */
+  /** Why the member is not ready, as one sentence for the body of the response. */
   readonly reason: string
 }
 
-/** What the handlers use. */
+/** The services and settings of the member that route handlers depend on. */
 export interface RouteParts {
-  /** `Exchange.cache` has the keys, as the user may use them. */
+  /**
+   * The parts of the cache that hold no keys. Handlers reach keys through `Exchange.cache`, which
+   * checks the permissions of the user.
+   */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
   /** For the routes of Redis commands. */
   readonly commands: CommandContext
@@ -82,13 +94,13 @@ export interface RouteParts {
   readonly watches: Pick<KeyWatches, 'start'>
   readonly ready: () => ReadyState
   /**
-   * Calls `done` with the state of the cluster for the console, within two seconds. The history
-   * begins after a step, 0 for all of it.
+   * Calls `done` with the state of the cluster for the console, within two seconds. The result has
+   * the history samples after the one with the number `afterStep`, or all samples for 0.
    */
   readonly overview: (afterStep: number, done: (overview: object) => void) => void
   /** Calls `done` with the report of `GET /top` for the whole cluster. */
   readonly top: (done: (report: object) => void) => void
-  /** Maximum size of unread responses for each connection. */
+  /** Maximum size of the response that a search or a read of several keys builds in memory. */
   readonly outputBufferLimitBytes: number
 }
 

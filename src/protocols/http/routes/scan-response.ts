@@ -25,19 +25,22 @@ import { JSON_TYPE } from '../request/media-type.ts'
 
 export const SKIPPED_KEYS_HEADER = 'x-jackdaw-skipped-keys'
 
-/** Size of the first write and of each later one. */
+/** A streamed response is written to the socket whenever this many bytes are buffered. */
 const CHUNK_BYTES = 64 * 1024
 /** A response with `limit` ends at this size, and links to the next page. */
 const MAX_PAGE_BYTES = 4 * 1024 * 1024
 
 export interface ScanResponseOptions {
-  /** True: an object of keys and values. False: an array of keys. */
+  /** If true, the response is an object of keys and values. Otherwise it is an array of keys. */
   readonly values: boolean
   /** Maximum number of entries, or `null` for a streamed response. */
   readonly limit: number | null
-  /** Returns the `Link` header for the entries after a key. */
+  /** Returns the `Link` header with the URL of the page that begins after `key`. */
   readonly linkAfter: (key: Buffer) => string
-  /** Maximum size of the buffer, which may exceed it by one entry. */
+  /**
+   * The size at which the buffered response is sent. The last entries that were added may exceed
+   * it.
+   */
   readonly maxBytes: number
 }
 
@@ -79,7 +82,10 @@ export class ScanResponse {
     })
   }
 
-  /** Returns false if the limit is reached and more entries exist. */
+  /**
+   * Appends the entries to the response. Returns false if the page is full and entries are left
+   * over.
+   */
   #appendAll(entries: readonly Entry[]): boolean {
     for (const entry of entries) {
       const { limit } = this.#options

@@ -7,7 +7,7 @@ import { PREFIX } from '../request/parameter.ts'
 import type { Route, RouteParts } from './route.ts'
 
 const EVENT_STREAM = 'text/event-stream'
-/** A comment, which `EventSource` ignores. */
+/** The heartbeat that keeps an idle stream open: a comment line, which `EventSource` ignores. */
 const HEARTBEAT = ':\n'
 
 export function watchRoutes(parts: RouteParts): Route[] {
@@ -44,7 +44,8 @@ function watch({ watches }: RouteParts, exchange: Exchange): void {
     end: () => stream.endStream(),
   })
   exchange.onAbort(stop)
-  // The next request should reach another member. nginx would otherwise buffer the events.
+  // The connection closes with the stream, so that the client's next request can reach another
+  // member. `x-accel-buffering` stops nginx from buffering the events.
   exchange.request.keepAlive = false
   const stream = exchange
     .header('x-accel-buffering', 'no')
@@ -55,7 +56,11 @@ function watch({ watches }: RouteParts, exchange: Exchange): void {
   stream.endStream()
 }
 
-/** Keys that are not UTF-8 are omitted, as in a search. A prefix may end within a character. */
+/**
+ * Formats a change as a server-sent event. A key that is not UTF-8 gives no event, as in a search.
+ * An invalidated prefix that is not UTF-8 becomes `reset`, because it may be a valid key cut within
+ * a character.
+ */
 function eventOf({ cause, key }: Change): string {
   const bytes = Buffer.from(key, 'latin1')
   const isText = isUtf8(bytes)

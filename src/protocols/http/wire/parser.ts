@@ -12,7 +12,10 @@
  */
 import { HttpRequest } from './request.ts'
 
-/** What this file uses of `HTTPParser`. Callbacks are stored under the numbers `kOn...`. */
+/**
+ * The part of Node's `HTTPParser` that this file uses. Callbacks are stored at the numeric indexes
+ * `HTTPParser.kOn...`.
+ */
 interface NodeParser {
   initialize(type: number, resource: object, maxHeadBytes: number, lenientFlags: number): void
   /** Returns the number of bytes that were parsed. */
@@ -23,7 +26,7 @@ interface NodeParser {
 
 interface ParseError {
   readonly code: string
-  /** A fixed text of llhttp, which quotes no input. */
+  /** The description of the error. llhttp has fixed texts, which quote no input. */
   readonly reason: string
 }
 
@@ -31,39 +34,57 @@ type Constant = 'REQUEST' | 'kLenientNone' | 'kOnHeaders' | 'kOnHeadersComplete'
 
 const { HTTPParser, methods } = process.getBuiltinModule('node:_http_common') as {
   readonly HTTPParser: Readonly<Record<Constant, number>> & (new () => NodeParser)
-  /** The methods by their numbers in llhttp. */
+  /** The names of the HTTP methods, indexed by their numbers in llhttp. */
   readonly methods: readonly string[]
 }
 
-/** llhttp calls back for each chunk of a body, however small, so a piece takes up to 10 ms. */
+/**
+ * Maximum input for one call of llhttp. The limit bounds the time of a call to about 10 ms, even
+ * for a body of tiny chunks, each of which costs a callback.
+ */
 const MAX_PIECE_BYTES = 16 * 1024
-/** Names and values. Each takes memory, but llhttp counts only their bytes. */
+/**
+ * Maximum number of header names and values in one request, which is 1,000 headers. llhttp limits
+ * only their bytes, but even an empty header takes memory.
+ */
 const MAX_FIELDS = 2 * 1000
 const EMPTY_LINE = Buffer.from('\r\n\r\n')
 const CR = 0x0d
 const LF = 0x0a
 
 const NOT_HTTP = 'this is not a valid HTTP/1.1 request'
-/** curl percent-encodes UTF-8 in the path, but not in the query. */
+/**
+ * The message for an invalid URL names the usual cause: curl percent-encodes UTF-8 in the path, but
+ * not in the query.
+ */
 const INVALID_URL = 'the URL is invalid: percent-encode all characters other than printable ASCII, as UTF-8'
 
-/** What the parser waits for. After `complete` it needs `next`, and the errors are final. */
+/**
+ * The progress of the current request. After `complete`, the caller must call `next()`. The two
+ * error states are final.
+ */
 export type ParserState = 'head' | 'body' | 'complete' | 'malformed' | 'head-too-long'
 
 export class RequestParser {
-  /** Valid from the end of its head until the end of the next head. */
+  /** The head of the current request. The object is overwritten when the next head is complete. */
   readonly request = new HttpRequest()
   state: ParserState = 'head'
   /** Why the input is `malformed`, as a message for the client. */
   problem = NOT_HTTP
-  /** Input of the current request so far, without empty lines before it. */
+  /**
+   * The number of bytes of the current request that were parsed so far, without empty lines before
+   * it.
+   */
   requestBytes = 0
-  /** What is missing of a body with a `Content-Length`, and otherwise 0. */
+  /** The number of bytes still to come of a body with a `Content-Length`. 0 for a chunked body. */
   missingBytes = 0
   readonly #parser = new HTTPParser()
   readonly #maxHeadBytes: number
   readonly #onBody: (bytes: Buffer) => void
-  /** llhttp reports a head with many headers in parts. */
+  /**
+   * The headers and the target that llhttp has reported before the end of the head, as it does for
+   * a head with many headers.
+   */
   #earlyFields: string[] = []
   #earlyTarget = ''
   #isUpgrade = false
@@ -110,7 +131,8 @@ export class RequestParser {
   next(): void {
     this.state = 'head'
     this.requestBytes = 0
-    // After a request for another protocol, Node reports no errors any more.
+    // After an `Upgrade` request, Node's parser no longer reports errors, so it is initialized
+    // again.
     if (this.#isUpgrade) this.#initialize()
   }
 
@@ -123,7 +145,10 @@ export class RequestParser {
     this.#parser.initialize(HTTPParser.REQUEST, {}, this.#maxHeadBytes, HTTPParser.kLenientNone)
   }
 
-  /** Also called for trailers, which are ignored. */
+  /**
+   * Collects a part of the headers of a long head. llhttp also calls this function for trailers,
+   * which are ignored.
+   */
   readonly #onHeaders = (fields: readonly string[], target: string): void => {
     if (this.state !== 'head') return
     this.#earlyFields.push(...fields)
@@ -146,11 +171,11 @@ export class RequestParser {
       return 0
     }
     const { request } = this
-    // The list lacks the methods that follow those of RTSP in llhttp.
+    // Node's list of method names lacks the newest methods of llhttp, such as QUERY.
     request.method = methods[method] ?? 'OTHER'
     request.target = target ?? this.#earlyTarget
     request.version = major === 1 && minor === 1 ? '1.1' : `${major}.${minor}`
-    // The input after CONNECT is not HTTP.
+    // The connection closes after a CONNECT request, because the input that follows is not HTTP.
     request.keepAlive = keepAlive && request.method !== 'CONNECT'
     request.fields = fields ?? this.#earlyFields
     if (fields === undefined) {
@@ -159,7 +184,8 @@ export class RequestParser {
     }
     this.#isUpgrade = isUpgrade
     this.missingBytes = Number(request.header('content-length') ?? 0)
-    // Node copies each part of a body into a new buffer. Only chunks need that.
+    // The body callback is only set for chunked bodies, because Node copies each part into a new
+    // buffer for it. `parse` passes on other bodies itself, without a copy.
     const wantsChunks = this.missingBytes === 0
     if (wantsChunks !== this.#wantsChunks) this.#parser[HTTPParser.kOnBody] = wantsChunks ? this.#onBody : null
     this.#wantsChunks = wantsChunks
@@ -176,7 +202,11 @@ function problemOf({ code, reason }: ParseError): string {
   return code === 'HPE_INVALID_URL' ? INVALID_URL : `${NOT_HTTP}: ${reason}`
 }
 
-/** Returns the end of the first empty line. A line break at `start` may complete an earlier one. */
+/**
+ * Returns where the next piece of input for llhttp ends: after the first empty line, where a
+ * request may end. A line break at `start` is a piece of its own, because it may complete an empty
+ * line that began in earlier input.
+ */
 function endOfPiece(input: Buffer, start: number): number {
   if (input[start] === LF) return start + 1
   if (input[start] === CR && input[start + 1] === LF) return start + 2

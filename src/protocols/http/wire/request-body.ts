@@ -9,17 +9,20 @@ export class RequestBody {
   #buffer = NO_BYTES
   length = 0
 
-  /** Memory in bytes. */
+  /** The size of the allocated buffer, which can exceed the length of the body. */
   get heldBytes(): number {
     return this.#buffer.length
   }
 
-  /** Valid until `release`. */
+  /** The body that was received so far. The buffer is valid until `release`. */
   get bytes(): Buffer {
     return this.length === this.#buffer.length ? this.#buffer : this.#buffer.subarray(0, this.length)
   }
 
-  /** `maxBytes` is the largest size that the body can reach. */
+  /**
+   * Appends a copy of `part`. The buffer doubles as needed, up to `maxBytes`, which the body must
+   * not exceed.
+   */
   append(part: Buffer, maxBytes: number): void {
     const length = this.length + part.length
     if (length > this.#buffer.length) {

@@ -1,18 +1,19 @@
 /** The head of an HTTP request. A connection reuses one object for all its requests. */
 export class HttpRequest {
   method = ''
-  /** As the client sent it: normally the path with the query. */
+  /** The request target from the request line, normally the path with the query. */
   target = ''
-  /** `1.1`, `1.0`, or a version that the server must refuse. */
+  /** The HTTP version: `1.1`, `1.0`, or another one, which the server must refuse. */
   version = ''
   /** Whether the client wants to send more requests on this connection. */
   keepAlive = false
-  /** Names and values of the headers in turn, as Latin-1. */
+  /** The headers as alternating names and values, decoded as Latin-1. */
   fields: readonly string[] = []
 
   /**
    * Returns a header by its name in any case. Several values are joined with commas (RFC 9110,
-   * section 5.3). O(headers), which is faster than an object for the few headers that are read.
+   * section 5.3). The linear search is faster than building a map, because only a few headers are
+   * read.
    */
   header(name: string): string | undefined {
     const { fields } = this
@@ -26,7 +27,8 @@ export class HttpRequest {
 }
 
 /**
- * Upper and lower case differ in this bit. No other characters of a name do, except `^` and `~`.
+ * The bit in which upper-case and lower-case ASCII letters differ. Among the other characters of
+ * header names, only `^` and `~` differ in just this bit.
  */
 const CASE_BIT = 0x20
 

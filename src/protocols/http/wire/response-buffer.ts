@@ -2,8 +2,8 @@
  * Response buffer: collects the responses of all connections of a listener, and sends them at the
  * end of the event-loop turn, as Redis does.
  *
- * Responses to a pipeline then leave in one write. Writes to other connections follow each other
- * without a pause, so a proxy on the same machine is woken once and not for each response.
+ * Responses to a pipeline then leave in one write. The writes to different connections directly
+ * follow each other, so a proxy on the same machine is woken once and not for each response.
  */
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { type Clock, coalesced } from '../../../lib/clock.ts'
@@ -12,8 +12,9 @@ const BUFFER_BYTES = 64 * 1024
 
 export interface ResponseSink {
   /**
-   * Sends `buffer[start, end)`, and returns false if it still refers to it. It then calls
-   * `release`, if given, when it no longer does. Must not append to the buffer.
+   * Writes `buffer[start, end)` to the socket. Returns true if the buffer may be reused at once.
+   * Otherwise the sink calls `release`, if given, when the write has ended. The sink must not
+   * append to the `ResponseBuffer` during this call.
    */
   take(buffer: Buffer, start: number, end: number, release?: () => void): boolean
 }
@@ -21,7 +22,10 @@ export interface ResponseSink {
 export class ResponseBuffer {
   #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   #length = 0
-  /** The parts of the buffer in order: the sink and the end of each. */
+  /**
+   * For each part of the buffer, in order: the connection that receives the part, and the offset at
+   * which the part ends.
+   */
   readonly #sinks: (ResponseSink | null)[] = []
   readonly #ends: number[] = []
   #parts = 0
@@ -65,7 +69,10 @@ export class ResponseBuffer {
   }
 }
 
-/** Returns the end of the written bytes. */
+/**
+ * Writes `before`, `body` and `after` to `buffer` at the offset `at`, and returns the offset after
+ * them.
+ */
 function writeTo(buffer: Buffer, at: number, before: string, body: Buffer, after: string): number {
   const bodyAt = at + buffer.write(before, at, 'latin1')
   buffer.set(body, bodyAt)

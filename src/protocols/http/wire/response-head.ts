@@ -20,7 +20,10 @@ export function contentTypeLines(type: string): string {
   return `content-type: ${type}\r\nx-content-type-options: nosniff\r\n`
 }
 
-/** Percent-encodes all characters but printable ASCII, so that no value can end its line. */
+/**
+ * Formats a header line. Characters other than printable ASCII and tabs are percent-encoded, so
+ * that a value cannot inject further headers.
+ */
 export function headerLine(name: string, value: string): string {
   return `${name}: ${PRINTABLE.test(value) ? value : value.replace(NOT_IN_VALUE, percentEncoded)}\r\n`
 }
@@ -29,7 +32,10 @@ function percentEncoded(text: string): string {
   return encodeURIComponent(text.toWellFormed())
 }
 
-/** The last lines of each head: the date, whether the connection stays open, and the empty line. */
+/**
+ * Caches the last lines of a response head for one second: `Date`, `Connection`, and the empty
+ * line.
+ */
 export class HeadEndings {
   readonly #clock: Clock
   readonly #keepAliveLines: string
@@ -47,7 +53,7 @@ export class HeadEndings {
     if (second !== this.#second || this.#close === '') {
       const date = `date: ${new Date(second * 1000).toUTCString()}`
       this.#second = second
-      // `join` returns a flat string, which is faster to copy.
+      // Unlike `+`, `join` gives V8 a flat string, which is faster to copy into each response.
       this.#keepAlive = [date, this.#keepAliveLines, '\r\n'].join('\r\n')
       this.#close = [date, 'connection: close', '\r\n'].join('\r\n')
     }
