@@ -6,7 +6,10 @@ export interface Reservation {
 }
 
 export class Budget {
-  /** A larger reservation is granted when it is the only one. */
+  /**
+   * The limit for all granted reservations together. A single reservation above the limit is
+   * granted when no other one is held.
+   */
   readonly limitBytes: number
   readonly #waiting = new Set<Reservation>()
   #usedBytes = 0
@@ -15,13 +18,19 @@ export class Budget {
     this.limitBytes = limitBytes
   }
 
-  /** May call `granted` before it returns. */
+  /**
+   * Queues a reservation. If it fits now, its `granted` callback is called before this method
+   * returns.
+   */
   reserve(reservation: Reservation): void {
     this.#waiting.add(reservation)
     this.#grant()
   }
 
-  /** Must be called once for each reservation, granted or not. */
+  /**
+   * Frees a granted reservation, or cancels a waiting one. Must be called exactly once for each
+   * reservation.
+   */
   release(reservation: Reservation): void {
     if (!this.#waiting.delete(reservation)) this.#usedBytes -= reservation.bytes
     this.#grant()

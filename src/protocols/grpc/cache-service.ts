@@ -1,6 +1,6 @@
 /**
- * Cache service: the calls of cache.proto. Each one translates a request for the cache and
- * the result for the client.
+ * Cache service: the calls of cache.proto. Each method translates its request message to operations
+ * of the cache, and their result to a response message.
  */
 
 import type { ServerWritableStream } from '@grpc/grpc-js'
@@ -127,7 +127,7 @@ export class CacheService {
     if (request.keep_tags && request.tags.length > 0)
       throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
     if (request.keep_tags) operation.flags |= Flag.KeepTags
-    // The cache rejects a value over the limit, so the value need not be parsed before.
+    // An oversized value is not validated as JSON, because the cache will reject it anyway.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
     caller.cache.execute(operation, (error, outcome) => {
       if (error !== null) done(error, null)

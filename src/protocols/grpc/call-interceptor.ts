@@ -1,6 +1,6 @@
 /**
- * Call watch: an interceptor for all calls. It counts and measures them, reports their memory, and
- * ends a call if its request does not arrive in time.
+ * Call interceptor: wraps every gRPC call. It authorizes, counts and times the call, reports its
+ * memory, and ends it if its request does not arrive in time.
  */
 import {
   type Metadata,
@@ -25,7 +25,10 @@ export interface InterceptorContext {
   readonly connections: Connections
   readonly logins: CallLogins
   readonly refusals: RefusalLog
-  /** For calls with a single request message. Streams of requests have no limit. */
+  /**
+   * How long a client may take to send the request of a call. Calls with a stream of requests have
+   * no limit.
+   */
   readonly requestTimeoutMs: number
 }
 
@@ -33,7 +36,10 @@ type Method = Parameters<ServerInterceptor>[0]
 type Listener = Parameters<ServerInterceptingCall['start']>[0]
 type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 
-/** Methods with a single response and without side effects. */
+/**
+ * The unary methods that only read. If their user loses a permission, they fail with that error and
+ * not with `OUTCOME_UNKNOWN`.
+ */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
 
 export function callInterceptor(context: InterceptorContext): ServerInterceptor {
@@ -52,9 +58,12 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
   #metadata: Metadata | null = null
   #isExecuted = false
   #ended = false
-  /** A message is being sent to the client. */
+  /** True while a response message is being sent to the client. */
   #sending = false
-  /** The next request of a stream is read when the response to the last one has been sent. */
+  /**
+   * True if reading the next request of a stream waits until the previous response has been sent
+   * (backpressure).
+   */
   #readWaits = false
 
   constructor(call: ServerInterceptingCallInterface, method: Method, context: InterceptorContext) {
@@ -96,8 +105,8 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
           listener.onReceiveHalfClose()
         })
       },
-      // Also called after the status. Called alone if the client, its deadline or its connection
-      // ended the call.
+      // grpc-js calls `onCancel` at the end of every call. If no status was sent before, the
+      // client, the deadline or a closed connection has cancelled the call.
       onCancel: () => {
         this.#end(status.CANCELLED)
         listener.onCancel()

@@ -1,7 +1,8 @@
 /**
- * Call logins: checks the permission of each call when its metadata arrives, so that nothing is
- * read from clients that may not send the request. Clients log in with the metadata
- * `authorization`, in the format of HTTP. A call ends if its user loses a permission meanwhile.
+ * Call logins: checks the permission of each call when its metadata arrives, so that the request
+ * message of an unauthorized client is never read. Clients log in with the metadata
+ * `authorization`, which has the format of the HTTP header. A call in progress ends if its user
+ * loses a permission.
  */
 import type { Metadata } from '@grpc/grpc-js'
 import type { ResponseRoom } from '../../cache/response-room.ts'
@@ -15,15 +16,21 @@ import type { Methods } from './method.ts'
 
 export interface AuthorizedCall {
   readonly room: ResponseRoom | null
-  /** Ends the call without a result. */
+  /** Ends the call with an error, because its user has lost a permission. */
   revoke(loss: CacheError): void
 }
 
 export class CallLogins {
   readonly #connections: Connections
-  /** By the path of a method. Health checks and reflection need no permission. */
+  /**
+   * The permission that each method needs, by the path of the method. Health checks and reflection
+   * need none and have no entry.
+   */
   readonly #permissions = new Map<string, Permission>()
-  /** The calls in progress. Those of one connection can have different users. */
+  /**
+   * The authorized calls in progress, by their metadata object. Each has its own login result,
+   * because the calls of one connection can have different users.
+   */
   readonly #calls = new Map<Metadata, { readonly call: AuthorizedCall; readonly grant: Grant }>()
 
   constructor(connections: Connections) {
@@ -35,7 +42,10 @@ export class CallLogins {
       this.#permissions.set(`/${service}/${name}`, permission)
   }
 
-  /** `peer` is the client's address in the format of grpc-js. Call `ended` after the call. */
+  /**
+   * Logs the client in and checks its permission for the method at `path`. `peer` is the client's
+   * address in the format of grpc-js. The caller must call `ended` when the gRPC call is over.
+   */
   authorize(call: AuthorizedCall, path: string, peer: string, metadata: Metadata, done: LoginDone): void {
     const permission = this.#permissions.get(path)
     if (permission === undefined) {
@@ -53,7 +63,7 @@ export class CallLogins {
     })
   }
 
-  /** The cache as the user of an authorized call may use it. */
+  /** Returns the cache, restricted to the permissions of the user of an authorized call. */
   cacheOf(metadata: Metadata, timing: Timing, barrier: FaultBarrier): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
@@ -64,7 +74,10 @@ export class CallLogins {
     this.#calls.delete(metadata)
   }
 
-  /** Applies a change of the users to the calls in progress. */
+  /**
+   * Ends the calls in progress whose user has lost a permission. Called after the users have
+   * changed.
+   */
   renewUsers(): void {
     for (const { call, grant } of this.#calls.values()) {
       const loss = grant.loss()

@@ -2,10 +2,10 @@
  * Call memory: reports the received part of a request and the unsent part of a response to the
  * connection.
  *
- * Many large requests at once are slowed down instead of rejected. A large request reserves its
+ * Many large requests at once get backpressure instead of errors. A large request reserves its
  * announced length in the connection's budget until it is answered. While it waits for the budget,
  * its stream is paused, and HTTP/2 flow control stops the client. Small requests do not wait for
- * it.
+ * the budget.
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
@@ -20,37 +20,52 @@ import type { Connection } from './connection.ts'
  * the message is complete.
  */
 const FRAME_BYTES = 128
-/** The flow control window of a stream. A pause cannot hold back a smaller request. */
+/**
+ * The HTTP/2 flow control window of a stream. Requests up to this size need no reservation, because
+ * pausing the stream could not hold them back.
+ */
 const STREAM_WINDOW_BYTES = 64 * 1024
-/** Before each message: 1 byte for compression, 4 for the length. */
+/**
+ * The size of the prefix of each gRPC message: 1 byte for the compression flag, and 4 for the
+ * length.
+ */
 const PREFIX_BYTES = 5
 const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
 
-/** Private members of a call. grpc-js has no public API for the memory that a call uses. */
+/**
+ * Private properties of a call in grpc-js, which has no public API for the memory that a call uses.
+ */
 interface CallInternals {
   readonly stream: ServerHttp2Stream
   decompressMessage(message: Buffer, encoding: string): Buffer | Promise<Buffer>
 }
 
 export class CallMemory {
-  /** For the response. `null` if the connection has closed. */
+  /**
+   * Reserves client memory for the response if that is large. `null` if the connection has closed.
+   */
   readonly room: Room | null
   readonly #call: ServerInterceptingCallInterface
   readonly #stream: ServerHttp2Stream
   readonly #connection: Connection | null
   readonly #isStream: boolean
   #inputBytes = 0
-  /** The part of the input that grpc-js has taken from the stream. */
+  /** The part of `#inputBytes` that grpc-js has already read from the HTTP/2 stream. */
   #readBytes = 0
   #outputBytes = 0
   #reservation: Reservation | null = null
-  /** The request waits for the budget. */
+  /**
+   * True while the stream is paused, because its request waits for the connection's memory budget.
+   */
   #paused = false
-  /** grpc-js has asked for a message. */
+  /** True once grpc-js has asked for a request message. */
   #reading = false
   #ended = false
 
-  /** `connection` is `null` if it has closed. `isStream`: the response is a stream. */
+  /**
+   * `connection` is `null` if it has closed. `isStream` says whether the response is a stream of
+   * messages.
+   */
   constructor(call: ServerInterceptingCallInterface, connection: Connection | null, isStream: boolean) {
     const internals = call as unknown as CallInternals
     assert('stream' in internals && 'decompressMessage' in internals, 'grpc-js has changed the members of a call')
@@ -67,13 +82,19 @@ export class CallMemory {
     })
   }
 
-  /** Reads the next message, as soon as the budget allows it. */
+  /**
+   * Lets grpc-js read the next request message, as soon as the connection's memory budget has room
+   * for it.
+   */
   startRead(): void {
     this.#reading = true
     if (!this.#paused) this.#call.startRead()
   }
 
-  /** Calls `run` when the request may be executed, or never if the call ends first. */
+  /**
+   * Calls `run` once the client has read enough of its earlier responses (backpressure), or never
+   * if the call ends first.
+   */
   execute(run: () => void): void {
     const connection = this.#connection
     const runOpen = (): void => {
@@ -86,7 +107,10 @@ export class CallMemory {
     }
   }
 
-  /** The request, or its last message, is no longer needed. */
+  /**
+   * Stops counting the input that grpc-js has read, and frees its reservation. Called when the
+   * request message is no longer needed.
+   */
   releaseInput(): void {
     const readBytes = this.#readBytes
     this.#readBytes = 0
@@ -94,19 +118,28 @@ export class CallMemory {
     this.#release()
   }
 
-  /** The call has ended. grpc-js discards the rest of the request, which needs no budget. */
+  /**
+   * Releases the memory of a call that has ended. grpc-js discards the rest of the request, so that
+   * needs no reservation.
+   */
   end(): void {
     this.#ended = true
     this.room?.close()
     this.releaseInput()
   }
 
-  /** Must be called when a part of the response was written, and when it was sent. */
+  /**
+   * Reports the unsent bytes of the response. Must be called after each message is queued, and
+   * again after it was sent.
+   */
   reportOutput(): void {
     this.#report(this.#inputBytes, this.#stream.closed ? 0 : this.#stream.writableLength)
   }
 
-  /** A paused stream buffers frames without an event, so they are counted in `push`. */
+  /**
+   * Counts the memory of incoming DATA frames. This wraps the `push` method of the stream, because
+   * a paused stream buffers frames without an event.
+   */
   #countFrames(): void {
     const stream = this.#stream
     const { push } = stream
@@ -124,7 +157,10 @@ export class CallMemory {
     })
   }
 
-  /** A compressed message can grow a thousandfold. */
+  /**
+   * Counts the decompressed size of each request message, which can be a thousand times its size on
+   * the wire.
+   */
   #countDecompressed(internals: CallInternals): void {
     const { decompressMessage } = internals
     const connection = this.#connection
@@ -140,7 +176,10 @@ export class CallMemory {
     }
   }
 
-  /** Pauses a large request until it fits into the budget. */
+  /**
+   * Reads the message length from the first frame. If the message exceeds the flow control window,
+   * pauses the stream until the connection's memory budget has room for it.
+   */
   #admit(firstFrame: Buffer): void {
     const bytes = firstFrame.length < PREFIX_BYTES ? 0 : firstFrame.readUInt32BE(1)
     if (bytes <= STREAM_WINDOW_BYTES || this.#connection === null) return
@@ -164,7 +203,10 @@ export class CallMemory {
     if (reservation !== null) this.#connection?.budget.release(reservation)
   }
 
-  /** A destroyed stream counts as empty, whatever happens to its call afterwards. */
+  /**
+   * Reports the current input and output of this call to the connection, as differences. A
+   * destroyed stream always counts as 0 bytes.
+   */
   #report(inputBytes: number, outputBytes: number): void {
     const { destroyed } = this.#stream
     const inputDelta = (destroyed ? 0 : inputBytes) - this.#inputBytes

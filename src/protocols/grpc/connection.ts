@@ -1,10 +1,11 @@
 /**
- * Connections of the gRPC server, for the limits of `ClientMemory`.
+ * Connections of the gRPC server. Each one has a login, and counts its memory against the limits of
+ * `ClientMemory`.
  *
  * Each call reports the received part of its request and the unsent part of its response
  * (`CallMemory`), and the connection reports the sum. While a client has much unread output, its
- * further requests wait. Streams of responses do not count for this, because a client may read one
- * page and make another call before it reads the next page.
+ * further requests wait (backpressure). Streams of responses do not count for this, because a
+ * client may read one page and make another call before it reads the next page.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
@@ -18,17 +19,20 @@ import { Budget } from './budget.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
-/** If a client leaves more than this unread, its requests are not executed. */
+/**
+ * Backpressure: further requests of a connection wait while this many bytes of its unary responses
+ * are unsent.
+ */
 const BACKPRESSURE_BYTES = 256 * 1024
 /**
- * Share of a connection's limit for large requests. The rest is for the flow control windows of
- * paused calls, and for one message above the share.
+ * The share of a connection's memory limit that large requests can reserve. The rest is for the
+ * flow control windows of paused calls, and for a single message that exceeds the share.
  */
 const BUDGET_SHARE = 1 / 4
 
 export class Connection implements MemoryClient {
   readonly login: ClientLogin
-  /** For the calls with large requests. */
+  /** Limits the total size of the large requests that this connection receives at the same time. */
   readonly budget: Budget
   readonly #socket: Socket
   readonly #clock: Clock
@@ -36,7 +40,7 @@ export class Connection implements MemoryClient {
   #inputBytes = 0
   outputBytes = 0
   requests = 0
-  /** The part of the output that belongs to calls with a single response. */
+  /** The part of `outputBytes` that belongs to calls with a single response message. */
   #unaryBytes = 0
   readonly #waiting: (() => void)[] = []
   #scheduled = false
@@ -105,9 +109,9 @@ export class Connection implements MemoryClient {
   }
 
   /**
-   * Executes the next waiting request in a later turn of the event loop, after other clients. If
-   * the client has disconnected, all its calls have ended. The unread output then shrinks with each
-   * of them, but no further request may be executed.
+   * Executes the next waiting request in a later turn of the event loop, so that other clients are
+   * served in between. Nothing is executed after a disconnect, although the unsent output then
+   * drops below the limit.
    */
   #schedule(): void {
     if (this.#scheduled || this.#waiting.length === 0 || this.#unaryBytes >= BACKPRESSURE_BYTES) return
@@ -145,14 +149,15 @@ export class Connections {
   }
 
   /**
-   * `peer` is the client's address in the format of grpc-js. `null` if the connection has closed.
+   * Returns the connection of a client, or `null` if it has closed. `peer` is the client's address
+   * in the format of grpc-js.
    */
   get(peer: string): Connection | null {
     return this.#connections.get(peer) ?? null
   }
 }
 
-/** The format of `getPeer()` in grpc-js. */
+/** Returns the client's address in the format that `getPeer()` of grpc-js returns. */
 function nameOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress}:${remotePort}`
 }

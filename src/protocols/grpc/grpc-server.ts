@@ -41,18 +41,25 @@ export interface GrpcServerOptions {
   readonly cache: Cache
   readonly clock: Clock
   readonly logger: Logger
-  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  /**
+   * The slow log, traces and log of refused commands that all protocol servers of a member share.
+   * Default: a log for this server alone.
+   */
   readonly requests?: RequestLog
   readonly observe: ObserveCall
-  /** The result of the health service until the server drains. */
+  /**
+   * Returns the readiness that the health service reports. After `drain()`, the service reports
+   * NOT_SERVING regardless.
+   */
   readonly ready: () => boolean
-  /** Further connections receive GOAWAY. */
+  /** Maximum number of connections. Further ones receive a GOAWAY frame and are closed. */
   readonly maxClients: number
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
   /**
-   * Limit for a connection without a call, a request that does not arrive, and a response that is
-   * not read. 0: no limit, except for requests (`requestDeadlineMs`).
+   * The timeout for a connection without calls, for a request that does not arrive, and for a
+   * response that is not read. With 0, only requests have a timeout, which `requestDeadlineMs`
+   * computes.
    */
   readonly idleTimeoutMs: number
 }
@@ -60,17 +67,23 @@ export interface GrpcServerOptions {
 const CACHE_SERVICE = 'jackdaw.cache.v1.Cache'
 const CLUSTER_SERVICE = 'jackdaw.cluster.v1.Cluster'
 const HEALTH_SERVICE = 'grpc.health.v1.Health'
-/** For field tags, lengths, and all fields except key and value. */
+/**
+ * The space in a request message for everything but keys and the value, such as field tags and
+ * lengths.
+ */
 const MESSAGE_MARGIN_BYTES = 1024
 /** Maximum number of calls at a time on one connection. Clients queue further calls. */
 const MAX_CONCURRENT_CALLS = 100
-/** A connection without a response is closed after the sum of both. */
+/**
+ * The server sends an HTTP/2 ping at this interval, and closes the connection if the client does
+ * not answer within the timeout.
+ */
 const PING_MS = 30_000
 const PING_TIMEOUT_MS = 10_000
 const PROTO_FILES = ['proto/jackdaw/cache/v1/cache.proto', 'proto/jackdaw/cluster/v1/cluster.proto'] as const
 /**
  * Field names stay as in the proto file, because reflection returns them. 64-bit integers are
- * strings, because JavaScript numbers have fewer digits.
+ * strings, because a JavaScript number cannot hold all of them.
  */
 const PROTO_OPTIONS = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true }
 
@@ -151,13 +164,18 @@ export class GrpcServer {
     )
   }
 
-  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  /**
+   * Starts listening and returns the port. Port 0 selects a free one. Rejects if the port is taken.
+   */
   listen(host: string, port: number): Promise<number> {
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure())
     return this.#listener.listen(host, port)
   }
 
-  /** Reports NOT_SERVING, also to watching clients. All calls are still accepted. */
+  /**
+   * Makes the health service report NOT_SERVING, also to clients that watch it. All calls are still
+   * accepted.
+   */
   drain(): void {
     this.#draining = true
     this.#health.update()
@@ -176,7 +194,7 @@ export class GrpcServer {
     deadline.cancel()
   }
 
-  /** Counters since the start. */
+  /** Returns the counters since the start of the server. */
   stats(): GrpcStats {
     const { connections, connectionsTotal, rejectedTotal } = this.#listener
     const { callsTotal, errorsTotal, timeoutsTotal } = this.#counters
@@ -188,7 +206,10 @@ export class GrpcServer {
     return this.#connections.outputBytes
   }
 
-  /** `services` are those that need a login, by name. */
+  /**
+   * Registers `services`, which need a login, and the health and reflection services, which need
+   * none.
+   */
   #addServices(services: Readonly<Record<string, Methods>>, logins: CallLogins, context: MethodContext): void {
     const files = PROTO_FILES.map((name) => assetPath(name))
     const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }

@@ -1,7 +1,7 @@
 /** Counters of the gRPC server. */
 import { status } from '@grpc/grpc-js'
 
-/** Status names by code. */
+/** The names of the gRPC status codes other than OK, by their numbers. */
 const STATUS_NAMES: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(status).flatMap(([name, code]) =>
     typeof code === 'number' && code !== status.OK ? [[code, name]] : [],
@@ -27,7 +27,7 @@ const METHODS = [
   'unregister',
   'other',
 ] as const
-/** `other`: health and reflection. */
+/** The label of a method in metrics. `other` stands for the health and reflection services. */
 export type GrpcMethod = (typeof METHODS)[number]
 
 /**
@@ -40,7 +40,7 @@ export interface GrpcStats {
   /** Currently open connections. */
   readonly connections: number
   readonly connectionsTotal: number
-  /** Connections over `maxClients`. */
+  /** Connections rejected because of `maxClients`. */
   readonly rejectedTotal: number
   readonly callsTotal: Readonly<Record<GrpcMethod, number>>
   /** Failed calls by the name of their status. Calls that clients ended are `CANCELLED`. */
@@ -62,11 +62,11 @@ export class GrpcCounters {
     this.#observe = observe
   }
 
-  /** `code`: the status code of the call. */
+  /** Counts a finished call. `code` is its gRPC status code. */
   count(method: GrpcMethod, code: number, seconds: number): void {
     this.#calls[method]++
     if (code !== status.OK) {
-      // grpc-js and its clients also use UNKNOWN for unknown codes.
+      // A status code without a name counts as UNKNOWN, as it does in gRPC clients.
       const name = STATUS_NAMES[code] ?? 'UNKNOWN'
       this.#errors[name] = (this.#errors[name] ?? 0) + 1
     }
@@ -84,7 +84,7 @@ export class GrpcCounters {
 
 const OWN = ['/jackdaw.cache.v1.Cache/', '/jackdaw.cluster.v1.Cluster/'] as const
 
-/** `path` is the path of the call, such as `/jackdaw.cache.v1.Cache/Get`. */
+/** Returns the label in metrics for the path of a call, such as `/jackdaw.cache.v1.Cache/Get`. */
 export function methodOf(path: string): GrpcMethod {
   if (!OWN.some((service) => path.startsWith(service))) return 'other'
   const name = path.slice(path.lastIndexOf('/') + 1).toLowerCase()

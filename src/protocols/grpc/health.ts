@@ -25,7 +25,10 @@ interface HealthResponse {
   readonly status: Serving
 }
 
-/** https://github.com/grpc/grpc/blob/master/doc/health-checking.md */
+/**
+ * Returns the protobuf definition of the standard health service, as specified in
+ * https://github.com/grpc/grpc/blob/master/doc/health-checking.md
+ */
 export function healthDefinition(options: Options): PackageDefinition {
   const call = { requestType: 'HealthCheckRequest', responseType: 'HealthCheckResponse', comment: '' }
   const nested = {
@@ -41,7 +44,10 @@ export function healthDefinition(options: Options): PackageDefinition {
 
 type Watch = ServerWritableStream<HealthRequest, HealthResponse>
 
-/** Interval of the polls, so the longest delay of a change. */
+/**
+ * How often readiness is polled while clients watch it. A change reaches them after at most this
+ * time.
+ */
 const POLL_MS = 250
 
 export interface HealthOptions {
@@ -61,7 +67,7 @@ export class Health {
     this.#options = options
   }
 
-  /** Handlers by the names of the calls in the proto file. */
+  /** Returns the handlers for grpc-js, by the names of their methods. */
   implementation(): UntypedServiceImplementation {
     return {
       Check: (call: ServerUnaryCall<HealthRequest, HealthResponse>, callback: sendUnaryData<HealthResponse>) =>
@@ -70,7 +76,7 @@ export class Health {
     }
   }
 
-  /** Sends changes to watching clients. */
+  /** Sends the current health status to each watching client that has last received another one. */
   update(): void {
     for (const [watch, sent] of this.#watches) {
       const now = this.#statusOf(watch.request.service)

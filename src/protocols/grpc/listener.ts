@@ -15,7 +15,7 @@ export interface ListenerOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly maxClients: number
-  /** A connection is closed if it has not sent the HTTP/2 preface by then. */
+  /** A connection is closed if the client has not sent the HTTP/2 preface within this time. */
   readonly prefaceTimeoutMs: number
   readonly tls: ClientTls | undefined
   readonly connected: (socket: Socket) => void
@@ -25,8 +25,9 @@ const KEEP_ALIVE_MS = 60_000
 const PREFACE_BYTES = 24
 
 /**
- * RFC 9113: an empty SETTINGS frame, which must come first, and GOAWAY with the last stream 0, the
- * code ENHANCE_YOUR_CALM and a message.
+ * The bytes that a connection over `maxClients` receives (RFC 9113): an empty SETTINGS frame, which
+ * must come first, and a GOAWAY frame with the last stream 0, the code ENHANCE_YOUR_CALM and a
+ * message.
  */
 const REFUSAL = Buffer.concat([
   frame(0x4, Buffer.alloc(0)),
@@ -64,7 +65,8 @@ export class Listener {
 
   /** Accepts no more connections. Resolves when the last one has closed. */
   close(): Promise<void> {
-    // HTTP/2 closes its side after the last call. A client that does not read never closes its own.
+    // The server closes its side of a socket after the last call. The socket is destroyed a moment
+    // later, because a client that does not read would never close its own side.
     for (const socket of this.#sockets) {
       const linger = (): void => void this.#options.clock.after(STOP_LINGER_MS, () => socket.destroy())
       if (socket.writableFinished) linger()
@@ -94,7 +96,10 @@ export class Listener {
     this.#options.connected(socket)
   }
 
-  /** An HTTP/2 session that has not begun has no idle timeout. */
+  /**
+   * Closes the socket if the HTTP/2 preface does not arrive in time. The idle timeout of grpc-js
+   * only applies after the preface.
+   */
   #expectPreface(socket: Socket): void {
     const { clock, prefaceTimeoutMs } = this.#options
     const timer = clock.after(prefaceTimeoutMs, () => {
@@ -104,7 +109,7 @@ export class Listener {
   }
 }
 
-/** A frame on stream 0 without flags. */
+/** Encodes an HTTP/2 frame for stream 0, without flags. */
 function frame(type: number, payload: Buffer): Buffer {
   const head = Buffer.alloc(9)
   head.writeUIntBE(payload.length, 0, 3)

@@ -8,10 +8,16 @@ import { CacheError } from '../../model/errors.ts'
 import { MAX_WRITER_BYTES, type Version } from '../../model/version.ts'
 import { isJson } from '../requests/json-scanner.ts'
 
-/** The name of the enum value, or a number if this version does not know the value. */
+/**
+ * A protobuf enum as proto-loader decodes it: the name of the value, or its number if the proto
+ * file of this server does not list it.
+ */
 export type KindMessage = 'KIND_UNSPECIFIED' | 'KIND_STRING' | 'KIND_JSON' | number
 
-/** The name of the enum value, or a number if this version does not know the value. */
+/**
+ * A protobuf enum as proto-loader decodes it: the name of the value, or its number if the proto
+ * file of this server does not list it.
+ */
 export type AckMessage = 'ACK_UNSPECIFIED' | 'ACK_LOCAL' | 'ACK_REPLICA' | 'ACK_ALL' | number
 
 export interface VersionMessage {
@@ -20,10 +26,13 @@ export interface VersionMessage {
   readonly writer: string
 }
 
-/** A 64-bit integer of a request, with all digits. */
+/**
+ * A 64-bit integer in a request. proto-loader decodes it to a decimal string, so that no digit is
+ * lost.
+ */
 type Long = string
 
-/** A version in a request. */
+/** The version of an entry as a client sends it in a request, where `ms` is a decimal string. */
 export interface SentVersion extends Omit<VersionMessage, 'ms'> {
   readonly ms: Long
 }
@@ -49,7 +58,7 @@ export interface SetRequest {
   readonly kind: KindMessage
   readonly ttl_ms?: Long
   readonly keep_ttl?: boolean
-  /** The name of the field that was sent. */
+  /** The name of the field of the protobuf `oneof` that the client has set, if any. */
   readonly condition?: 'if_absent' | 'if_present' | 'if_version' | 'if_lease'
   readonly if_absent?: boolean
   readonly if_present?: boolean
@@ -170,7 +179,7 @@ export interface FlushResponse {
   readonly unreached: readonly string[]
 }
 
-/** Ten years of 365 days, as in the other protocols. */
+/** The longest TTL that a request may set: ten years of 365 days, as over HTTP. */
 const MAX_TTL_MS = 10 * 365 * 86_400_000
 const VERSION_MS_END = 2 ** 48
 const VERSION_COUNTER_END = 2 ** 16
@@ -188,7 +197,10 @@ const ACKS = new Map<AckMessage, AckMode>([
   ['ACK_ALL', AckMode.All],
 ])
 
-/** An unknown mode may have stronger guarantees, so it is rejected. */
+/**
+ * Returns the acknowledgement mode of a request, or `fallback` if it has none. An unknown mode is
+ * rejected, because it may ask for stronger guarantees than this server gives.
+ */
 export function readAck(ack: AckMessage, fallback: AckMode): AckMode {
   const mode = ack === 'ACK_UNSPECIFIED' ? fallback : ACKS.get(ack)
   if (mode === undefined) throw new CacheError('BODY_INVALID', 'ack is not one of ACK_LOCAL, ACK_REPLICA and ACK_ALL')
@@ -248,7 +260,10 @@ export function versionMessage({ ms, counter, writer }: Entry | Outcome): Versio
   return { ms, counter, writer }
 }
 
-/** Copies all bytes, because the entry is valid only during the call. */
+/**
+ * Converts an entry to a message. Key and value are copied, because the entry is only valid during
+ * the callback that received it.
+ */
 export function entryMessage(entry: Entry): EntryMessage {
   return {
     key: Buffer.from(entry.keyBytes()),

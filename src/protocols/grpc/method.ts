@@ -1,5 +1,6 @@
 /**
- * Methods: the rows of a service, each with the permission that it needs.
+ * Methods: defines each method of a gRPC service as a handler with the permission that it needs,
+ * and adapts the handlers to grpc-js.
  */
 import type {
   Metadata,
@@ -20,9 +21,12 @@ import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import { statusOf } from './status.ts'
 
-/** `gone` is true if the call was cancelled or its deadline has passed. */
+/**
+ * The client of one call, as a handler sees it. `gone` is true if the call was cancelled or its
+ * deadline has passed.
+ */
 export interface Caller extends Requester {
-  /** The cache as the user may use it. */
+  /** The cache, restricted to the permissions of the logged-in user. */
   readonly cache: UserCache
 }
 
@@ -30,14 +34,17 @@ type Call = ServerUnaryCall<never, unknown> & ServerWritableStream<never, unknow
 
 export interface Method {
   readonly permission: Permission
-  /** May throw, or reject with, `CacheError`. A stream of responses has no `callback`. */
+  /**
+   * Serves one call, and may throw, or reject with, `CacheError`. `callback` sends the response,
+   * and is absent if the response is a stream.
+   */
   readonly run: (call: Call, cache: UserCache, callback?: sendUnaryData<unknown>) => void | Promise<void>
 }
 
-/** By the names in the proto file. */
+/** The methods of a service, by their names in the proto file. */
 export type Methods = Readonly<Record<string, Method>>
 
-/** A method with one request and one response. */
+/** Defines a method with one request message and one response message. */
 export function unary<Request>(
   permission: Permission,
   handle: (request: Request, caller: Caller) => Promise<object>,
@@ -51,7 +58,10 @@ export function unary<Request>(
   }
 }
 
-/** Like `unary`, without a promise, for the reads and writes of values. */
+/**
+ * Like `unary`, but the handler uses a callback. This saves a promise on the hot path, the reads
+ * and writes of values.
+ */
 export function hotUnary<Request, Response>(
   permission: Permission,
   handle: (request: Request, done: Done<Response>, caller: Caller) => void,
@@ -93,7 +103,8 @@ export function implementationOf(
     const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
       const timing = new Timing(clock).start()
       const cache = logins.cacheOf(call.metadata, timing, new FaultBarrier(fail))
-      // A stream of responses is not reported, because its client sets the pace.
+      // Only unary calls go to the slow log and to traces. The duration of a streamed response
+      // depends on how fast its client reads.
       const callback: typeof respond =
         respond &&
         ((error, response) => {

@@ -23,7 +23,9 @@ export type SearchCall = ServerWritableStream<SearchRequest, SearchResponse>
 export interface SearchStreamOptions {
   readonly clock: Clock
   readonly counters: GrpcCounters
-  /** 0: no limit. */
+  /**
+   * How long the client may leave a message unread before the call fails. 0 disables this timeout.
+   */
   readonly stallTimeoutMs: number
 }
 
@@ -51,8 +53,8 @@ export class SearchStream {
 
   start(): void {
     this.#call.on('cancelled', () => this.#end())
-    // grpc-js reports the deadline to the client. It does not report it here while the client does
-    // not read.
+    // A timer ends the scan at the deadline of the call, because grpc-js emits no 'cancelled' event
+    // for the deadline while the client does not read.
     const { clock } = this.#options
     const deadlineMs = Number(this.#call.getDeadline())
     if (Number.isFinite(deadlineMs)) this.#deadline = clock.after(deadlineMs - clock.wallMs(), () => this.#end())
@@ -95,9 +97,9 @@ export class SearchStream {
   }
 
   /**
-   * Continues when the message has been sent, which requires that the client reads. So only one
-   * message is in flight. grpc-js would otherwise buffer 16 messages of any size, and could not end
-   * a call in order after its deadline.
+   * Sends the collected entries as one message, and calls `next` when the message has been sent. So
+   * only one message is in flight (backpressure). grpc-js would otherwise buffer 16 messages of any
+   * size, and could not end the call cleanly after its deadline.
    */
   #send(cursor: Buffer, next: () => void): void {
     const { clock, counters, stallTimeoutMs } = this.#options

@@ -7,7 +7,10 @@ import { CacheError, publicCode } from '../../model/errors.ts'
 
 export const CODE_KEY = 'jackdaw-code'
 
-/** Any other error, and `null`, is an internal error. Clients receive no details of it. */
+/**
+ * Returns the gRPC status for a `CacheError`. Any other value becomes INTERNAL, whose details are
+ * hidden from the client.
+ */
 export function statusOf(error: unknown): StatusObject {
   const known = error instanceof CacheError ? error : new CacheError('INTERNAL', 'internal error')
   const metadata = new Metadata()
