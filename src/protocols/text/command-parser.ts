@@ -1,5 +1,5 @@
 /**
- * Command: parses one line without copying it.
+ * Command parser: parses one line of the text protocol without copying it.
  *
  * A line is `NAME`, `NAME key` or `NAME key value`; `AUTH` takes a password, or a user and a
  * password, and `GET key PRIMARY` does not accept a replica. Any number of spaces and tabs may
@@ -11,7 +11,7 @@ import { unescapeInPlace } from './escape.ts'
 
 interface CommandRow {
   readonly arguments: 'none' | 'key' | 'pair' | 'login'
-  /** `null`: the command needs no login. */
+  /** The permission that the user must have, or `null` if the command needs no login. */
   readonly permission: Permission | null
 }
 
@@ -28,7 +28,7 @@ const COMMANDS = {
 
 type Known = keyof typeof COMMANDS
 
-/** The name in metrics. `other`: the line is not a valid command. */
+/** The label of a command in metrics. `other` means that the line is not a known command. */
 export type CommandName = Lowercase<Known> | 'other'
 
 export const COMMAND_NAMES: readonly CommandName[] = [
@@ -63,21 +63,24 @@ const TAB = 0x09
 /** The bit that distinguishes lower-case letters in ASCII. */
 const CASE_BIT = 0x20
 
-/** Reused for all lines of a connection. */
+/** One parsed command line. A connection reuses the same object for all its lines. */
 export class TextCommand {
   name: CommandName = 'other'
-  /** An error message if the line is invalid. The other fields are then undefined. */
+  /** An error message if the line is invalid. The fields below must not be used then. */
   problem: string | null = null
   permission: Permission | null = null
-  /** For AUTH, the user is the key and the password the value. The user may be empty. */
+  /** The offsets of the two arguments in the parsed buffer. For AUTH, `credentials` reads them. */
   keyStart = 0
   keyEnd = 0
   valueStart = 0
   valueEnd = 0
-  /** For GET: the line ends with `PRIMARY`. */
+  /** True if a GET ends with `PRIMARY`, which forbids a read from a replica. */
   asksPrimary = false
 
-  /** Unescapes the key and the value in place. */
+  /**
+   * Parses the line `bytes[start, end)` into the fields of this object. The key and the value are
+   * unescaped in place, which changes `bytes`.
+   */
   parse(bytes: Buffer, start: number, end: number): void {
     const from = skipBlanks(bytes, start, end)
     const to = skipWord(bytes, from, end)

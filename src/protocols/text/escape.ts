@@ -16,7 +16,10 @@ const LETTER_N = 0x6e
 const LETTER_R = 0x72
 const SPACE = 0x20
 
-/** The byte that a backslash and this byte stand for, or 0 if they are not an escape sequence. */
+/**
+ * For each byte after a backslash, the byte that this escape sequence stands for, or 0 if there is
+ * no such sequence.
+ */
 const MEANINGS = new Uint8Array(256)
 MEANINGS[LETTER_N] = LINE_FEED
 MEANINGS[LETTER_R] = CARRIAGE_RETURN
@@ -40,8 +43,8 @@ export function unescapeInPlace(bytes: Buffer, start: number, end: number): numb
 }
 
 /**
- * Appends a range without line breaks. `unescapeInPlace` restores it. The result is at most twice
- * as long.
+ * Appends `bytes[start, end)` with its line breaks escaped, which at most doubles its length.
+ * `unescapeInPlace` is the inverse.
  */
 export function appendEscaped(out: ByteWriter, bytes: Bytes, start: number, end: number): void {
   let from = start
@@ -49,7 +52,8 @@ export function appendEscaped(out: ByteWriter, bytes: Bytes, start: number, end:
     const byte = bytes[at] as number
     if (byte !== BACKSLASH && byte !== LINE_FEED && byte !== CARRIAGE_RETURN) continue
     if (byte === BACKSLASH) {
-      // The next range begins with this backslash, so the backslash is written twice.
+      // The backslash is written twice: as the last byte of this copy, and as the first byte of the
+      // next one.
       if (at + 1 < end && needsDoubleBackslash(bytes[at + 1] as number)) out.raw(bytes, from, at + 1)
       else continue
       from = at
@@ -62,8 +66,8 @@ export function appendEscaped(out: ByteWriter, bytes: Bytes, start: number, end:
 }
 
 /**
- * Appends JSON. Line breaks between tokens are replaced by spaces. Strings in JSON contain no line
- * breaks, and their backslashes stay.
+ * Appends JSON text as one line, with spaces in place of its line breaks. Nothing needs escaping,
+ * because JSON has line breaks only between tokens.
  */
 export function appendJson(out: ByteWriter, bytes: Bytes, start: number, end: number): void {
   let from = start

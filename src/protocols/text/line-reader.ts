@@ -15,16 +15,19 @@ const CARRIAGE_RETURN = 0x0d
 const IAC = 255
 const SUBNEGOTIATION = 250
 const SUBNEGOTIATION_END = 240
-/** The first byte that is a telnet command after IAC, and the first command with an option. */
+/**
+ * After the telnet escape byte IAC, bytes from `FIRST_COMMAND` on are commands. From
+ * `FIRST_WITH_OPTION` on, an option byte follows the command.
+ */
 const FIRST_COMMAND = 236
 const FIRST_WITH_OPTION = 251
 
-/** Minimum size of the buffer for a line. */
+/** Minimum size in bytes of the buffer that collects a line from several chunks. */
 const INITIAL_CAPACITY = 1024
 
 /**
- * `line`: a line is between `start` and `end` of `bytes`. `over`: a line exceeded the limit.
- * `more`: the next chunk is needed.
+ * The result of `LineReader.next`. With `line`, a complete line is in `bytes[start, end)`. With
+ * `over`, a line has exceeded the length limit. With `more`, the reader needs the next chunk.
  */
 export type LineResult = 'line' | 'over' | 'more'
 
@@ -38,7 +41,10 @@ export class LineReader {
   #heldLength = 0
   #dropping = false
   #telnet: Telnet = 'none'
-  /** The line without its end. The caller may change it. Valid until the next call. */
+  /**
+   * `bytes[start, end)` is the current line without its line break. The caller may change these
+   * bytes, which are valid until the next call of `next`.
+   */
   bytes: Buffer = NO_BYTES
   start = 0
   end = 0
@@ -47,7 +53,7 @@ export class LineReader {
     this.#maxLineBytes = maxLineBytes
   }
 
-  /** Whether an incomplete line has arrived. */
+  /** Whether the input so far ends within a line or within a telnet command. */
   get partial(): boolean {
     return this.#heldLength > 0 || this.#dropping || this.#telnet !== 'none'
   }
@@ -57,7 +63,7 @@ export class LineReader {
     return this.#heldLength
   }
 
-  /** Memory of the incomplete line, in bytes. */
+  /** Size of the buffer that holds the incomplete line, in bytes. */
   get heldBytes(): number {
     return this.#heldLength === 0 ? 0 : this.#held.length
   }
@@ -69,8 +75,8 @@ export class LineReader {
   }
 
   /**
-   * Passes the next chunk, which the reader may change. Only allowed after `next` has returned
-   * `more`.
+   * Gives the reader the next chunk of input, whose bytes may be changed. Only allowed after `next`
+   * has returned `more`.
    */
   push(chunk: Buffer): void {
     this.#chunk = chunk
@@ -144,7 +150,8 @@ export class LineReader {
     while (this.#at < chunk.length) {
       const byte = chunk[this.#at] as number
       const before = this.#telnet
-      // Other bytes after IAC belong to the line, which is then an unknown command.
+      // Skipping stops at ordinary input. A byte after IAC that is no telnet command also counts as
+      // the start of the line.
       if (before === 'none' ? byte !== IAC : before === 'command' && byte < FIRST_COMMAND) {
         this.#telnet = 'none'
         return

@@ -30,25 +30,33 @@ export interface TextServerOptions {
   readonly cache: Cache
   readonly clock: Clock
   readonly logger: Logger
-  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  /**
+   * The slow log, traces and log of refused commands that all protocol servers of a member share.
+   * Default: a log for this server alone.
+   */
   readonly requests?: RequestLog
   readonly observe: ObserveTextCommand
-  /** Further connections receive `ERROR: too many clients` and are closed. */
+  /**
+   * Maximum number of connections. Further ones receive `ERROR: too many clients` and are closed.
+   */
   readonly maxClients: number
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
   /**
    * Closes a connection after this time without a command, or if the client does not finish a line
-   * or read the output in this time. 0: no limit, except for incomplete lines
-   * (`requestDeadlineMs`).
+   * or read the output in this time. With 0, only incomplete lines have a timeout, which
+   * `requestDeadlineMs` computes.
    */
   readonly idleTimeoutMs: number
 }
 
 const TOO_MANY_CLIENTS = 'ERROR: too many clients\n'
-/** For the command name, spaces, and telnet negotiation before the key. */
+/**
+ * The space in a line for everything but the key and the value, such as the command name and
+ * spaces.
+ */
 const LINE_MARGIN_BYTES = 64
-/** Maximum length of an escaped byte. */
+/** Escaping turns one byte of a key or value into at most this many bytes. */
 const ESCAPED_BYTES = 2
 /** While the server drains, it closes a connection after this time without input. */
 const DRAIN_IDLE_MS = 500
@@ -83,7 +91,9 @@ export class TextServer {
     })
   }
 
-  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  /**
+   * Starts listening and returns the port. Port 0 selects a free one. Rejects if the port is taken.
+   */
   async listen(host: string, port: number): Promise<number> {
     await once(this.#server.listen({ host, port }), 'listening')
     this.#server.on('error', (error) =>
@@ -119,7 +129,7 @@ export class TextServer {
     return bytes
   }
 
-  /** Counters since the start. */
+  /** Returns the counters since the start of the server. */
   stats(): TextStats {
     return this.#counters.stats(this.#sessions.size)
   }
@@ -142,7 +152,7 @@ export class TextServer {
     this.#refused.destroy()
   }
 
-  /** One timer checks all connections. */
+  /** Starts or restarts the single periodic timer that checks the timeouts of all connections. */
   #startSweep(): void {
     this.#sweep?.cancel()
     const { clock, idleTimeoutMs } = this.#options

@@ -1,11 +1,12 @@
 /**
  * Text session: one connection. It executes the commands of a client in order. If the client does
- * not read its responses, execution stops, and later input waits in `WaitingInput`, because a
- * client may write a whole pipeline before it reads. Input and output count as client memory.
+ * not read its responses, execution stops (backpressure), and later input waits in `WaitingInput`,
+ * because a client may write a whole pipeline before it reads. Input and output count as client
+ * memory.
  *
- * Responses to the same chunk are sent in one write. When the server closes a connection, it first
- * closes only its own side and ignores further input for a moment. Closing both sides at once would
- * reset the connection, and the client could lose the last response.
+ * The responses to all commands in one chunk of input are sent in one write. When the server closes
+ * a connection, it first closes only its own side and ignores further input for a moment. Closing
+ * both sides at once would reset the connection, and the client could lose the last response.
  */
 import type { Socket } from 'node:net'
 import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
@@ -44,18 +45,30 @@ export interface SessionContext {
   readonly clientMemory: ClientMemory
 }
 
-/** Buffered responses are written at this size. A larger buffer is not reused. */
+/**
+ * Buffered responses are written to the socket when they reach this size. An output buffer that has
+ * grown beyond it is not reused.
+ */
 const WRITE_BYTES = 64 * 1024
 /**
- * If a client leaves more than this unread, or half of the limit for each connection, its commands
- * are not executed.
+ * Backpressure: a client's commands are not executed while this many bytes of its responses are
+ * unsent. Half of the memory limit of a connection applies if that is less.
  */
 const BACKPRESSURE_BYTES = 256 * 1024
-/** Maximum size of one read. Node may read several times in one turn of the event loop. */
+/**
+ * The most bytes that Node delivers in one chunk. After a chunk of this size, Node may read again
+ * in the same turn of the event loop.
+ */
 const READ_BYTES = 64 * 1024
-/** Maximum length of a line of a client that has to log in and has not done so. */
+/**
+ * Maximum length of a line before the login, so that an unauthenticated client can occupy only
+ * little memory.
+ */
 const MAX_UNAUTHENTICATED_LINE_BYTES = 16 * 1024
-/** How long the client may take to close its side. */
+/**
+ * How long the server waits, after closing its side of a connection, for the client to close the
+ * other side.
+ */
 const LINGER_MS = 2_000
 
 const OK = Buffer.from('OK\n')
@@ -78,7 +91,9 @@ export class TextSession implements MemoryClient, Requester {
   readonly #socket: Socket
   readonly #context: SessionContext
   readonly #reader: LineReader
-  /** Input after that of the reader. Empty unless execution has stopped. */
+  /**
+   * Input that has arrived while execution was stopped, and that `#reader` has not received yet.
+   */
   readonly #waitingInput = new WaitingInput()
   readonly #command = new TextCommand()
   readonly #operation = new Operation()
@@ -89,34 +104,45 @@ export class TextSession implements MemoryClient, Requester {
     this.#state = 'closed'
     this.destroy()
   })
-  /** Of the last command on the cache, and its cache with the barrier. */
+  /**
+   * The cache with the permissions of the current user, and the login result for which it was
+   * created. A new login replaces both.
+   */
   #userCache: { readonly grant: Grant; readonly cache: UserCache } | null = null
   readonly #backpressureBytes: number
   #out = new ByteWriter()
   #state: State = 'open'
   #commandInProgress = false
   #working = false
-  /** The client has closed its side. */
+  /** True once the client has closed its side of the connection. */
   #inputEnded = false
-  /** The client has too much unread output. */
+  /** True while no command is executed, because the client has too many unread responses. */
   #hasBackpressure = false
-  /** The time slice ended before the input. The session continues after other connections. */
+  /** True while the session has used up its time slice and lets other connections run first. */
   #yielded = false
-  /** `ClientMemory` has paused this connection. */
+  /**
+   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
+   */
   #inputHeld = false
-  /** By `Clock.now`. */
+  /** The time (`Clock.now`) at which the current time slice ends. */
   #sliceEndMs = 0
-  /** The last chunk had the maximum size. */
+  /**
+   * True if the last chunk of input had the maximum size, so that another may follow in the same
+   * turn of the event loop.
+   */
   #lastReadFull = false
   #scan: Scan | null = null
   #listed = 0
   readonly #account: ClientAccount
-  /** For the current response. */
+  /** Reserves client memory for the current response if that response is large. */
   readonly #room: Room
   requests = 0
-  /** When the current command became the next one. */
+  /** The time (`Clock.now`) from which the duration of the current command is measured. */
   #sinceMs: number
-  /** When a line last began, a command was last completed, or output was last sent. */
+  /**
+   * The time (`Clock.now`) of the last activity, for timeouts: a line began, a command was
+   * completed, or output was sent.
+   */
   #activeMs: number
   readonly #outcomeDone: Done<Outcome> = (error, outcome) => {
     if (error !== null) this.#fail(error)
@@ -152,7 +178,10 @@ export class TextSession implements MemoryClient, Requester {
     return this.#userCache.cache
   }
 
-  /** Applies a change of the users to the command in progress. */
+  /**
+   * Closes the connection if a command is in progress and its user has lost a permission. Called
+   * after the users have changed.
+   */
   renewUser(): void {
     if (!this.#commandInProgress || (this.#userCache?.grant.loss() ?? null) === null) return
     this.#state = 'closed'
@@ -187,7 +216,8 @@ export class TextSession implements MemoryClient, Requester {
   endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
     if (nowMs - this.#activeMs < timeoutMs) return
     const stuck = this.#hasBackpressure || this.#socket.writableLength > 0
-    // The cache has its own timeout, and so has a client that must still close its side.
+    // Neither a command in progress nor a half-closed connection is idle. Both have timeouts of
+    // their own.
     if (!stuck && (this.#commandInProgress || this.#ended)) return
     if (quietOnly) {
       if (!stuck && !this.#reader.partial) this.end()
@@ -226,7 +256,8 @@ export class TextSession implements MemoryClient, Requester {
       this.#reportMemory()
       return
     }
-    // Chunks that are read in one turn of the event loop share one time slice.
+    // Chunks that are read in one turn of the event loop share one time slice, so that a fast
+    // sender cannot starve other connections.
     const continues = this.#lastReadFull
     this.#lastReadFull = chunk.length === READ_BYTES
     const began = !this.#reader.partial
@@ -248,7 +279,7 @@ export class TextSession implements MemoryClient, Requester {
     return this.#state === 'ended' || this.#state === 'closed'
   }
 
-  /** Whether new input must wait. */
+  /** Whether execution has stopped, so that new input must be queued. */
   get #stopped(): boolean {
     return this.#commandInProgress || this.#hasBackpressure || this.#yielded
   }
@@ -260,7 +291,8 @@ export class TextSession implements MemoryClient, Requester {
   evict(reason: string): void {
     this.#reader.drop()
     this.#waitingInput.clear()
-    // The client could mistake a truncated response for a complete one.
+    // If a response is pending, the connection is reset, because after a normal close the client
+    // could mistake a truncated response for a complete one.
     if (this.#state !== 'open' || this.#commandInProgress || this.outputBytes > 0) {
       this.#socket.resetAndDestroy()
       return
@@ -285,7 +317,10 @@ export class TextSession implements MemoryClient, Requester {
     this.#account.update(this.#reader.heldBytes + this.#waitingInput.heldBytes, writableLength, 0, writableLength)
   }
 
-  /** The client sends nothing more but still receives all responses. */
+  /**
+   * Handles the client's half-close. The commands that have already arrived are still executed and
+   * answered.
+   */
   #onEnd(): void {
     this.#inputEnded = true
     if (!this.#stopped) this.end()
@@ -293,7 +328,7 @@ export class TextSession implements MemoryClient, Requester {
 
   /**
    * Executes commands until the input is used up, a command must wait, or the time slice is over.
-   * `continues`: the time slice has already begun.
+   * If `continues` is true, the current time slice goes on instead of a new one.
    */
   #work(continues: boolean = false): void {
     if (this.#working) return
@@ -337,8 +372,9 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Reading pauses only while this member executes a command. It does not pause because of unread
-   * responses: a client that writes before it reads would then wait forever.
+   * Pauses reading while the session waits for this member, or while `ClientMemory` holds its
+   * input. Unread responses are no reason to pause: a client that writes its whole pipeline before
+   * it reads would deadlock.
    */
   #updateReading(): void {
     const behind = (this.#commandInProgress || this.#yielded) && !this.#hasBackpressure && !this.#waitsForClient
@@ -346,7 +382,10 @@ export class TextSession implements MemoryClient, Requester {
     else this.#socket.resume()
   }
 
-  /** The room that a command waits for may be that of this client's own output. */
+  /**
+   * Whether the current command waits for response memory while this client has unread responses.
+   * Those responses may occupy that memory, so pausing the client's input could deadlock.
+   */
   get #waitsForClient(): boolean {
     return this.#room.isWaiting && this.#socket.writableLength > 0
   }
@@ -356,7 +395,8 @@ export class TextSession implements MemoryClient, Requester {
     const command = this.#command
     command.parse(bytes, start, end)
     if (command.problem !== null) {
-      // The request of a browser. Its other lines could contain commands.
+      // An HTTP request ends the connection, because a web page could put commands into its body
+      // (cross-protocol scripting).
       const http = isHttpLine(bytes, start, end)
       if (http) this.#state = 'ending'
       this.#error(http ? 'This is not an HTTP server' : command.problem)
@@ -472,7 +512,8 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Each page is requested in a new turn of the event loop, so that other connections are served.
+   * Writes one page of keys for `KEYS`. The next page is requested in a later turn of the event
+   * loop, so that other connections are served.
    */
   #writePage(page: ScanPage): void {
     for (const { key, keyStart, keyEnd } of page.entries) {
@@ -529,7 +570,10 @@ export class TextSession implements MemoryClient, Requester {
     this.#out.raw(Buffer.from(`ERROR: ${sentence}\n`))
   }
 
-  /** The response to the current command is complete. */
+  /**
+   * Finishes the current command after its response was buffered: records its metrics, releases its
+   * memory, and continues with the next command.
+   */
   #responded(): void {
     const { clock, counters, requests } = this.#context
     const now = clock.now()
@@ -570,8 +614,8 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Called for each write. If the connection is closed, it is called with an error for each
-   * remaining write, and no more commands may be executed.
+   * Called when a socket write has ended. Resumes execution once the client has read enough of its
+   * responses. After a close, each remaining write ends with an error, and nothing is resumed.
    */
   #onWritten(error?: Error | null): void {
     if (error != null || this.#socket.destroyed) return
@@ -613,8 +657,8 @@ function isHttpLine(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /**
- * Closes the own side and ignores further input. Destroys the socket if the client does not close
- * its side in time.
+ * Closes the server's side of the socket and discards further input. Destroys the socket if the
+ * client does not close its side in time.
  */
 function halfClose(socket: Socket, clock: Clock): void {
   socket.end(() => {

@@ -11,7 +11,7 @@ export interface TextStats {
   /** Currently open connections. */
   readonly connections: number
   readonly connectionsTotal: number
-  /** Connections over `maxClients`. */
+  /** Connections rejected because of `maxClients`. */
   readonly rejectedTotal: number
   readonly commandsTotal: Readonly<Record<CommandName, number>>
   /** Responses that begin with `ERROR:`. */
