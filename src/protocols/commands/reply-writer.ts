@@ -89,7 +89,7 @@ export class ReplyWriter {
     const end = this.#at
     this.#at = 0
     if (this.#sink.take(this.#slab, end)) {
-      this.#releaseLarge()
+      this.#releasePooled()
       return
     }
     if (this.#slab === this.#ownSlab) this.#ownSlab = Buffer.allocUnsafeSlow(this.#ownSlab.length)
@@ -101,7 +101,7 @@ export class ReplyWriter {
     if (this.#at === 0) return
     target.raw(this.#slab, 0, this.#at)
     this.#at = 0
-    this.#releaseLarge()
+    this.#releasePooled()
   }
 
   /** Removes the written bytes and returns them. They are valid until the next write. */
@@ -265,7 +265,7 @@ export class ReplyWriter {
     if (bytes > this.#slab.length) this.#slab = buffers.take(bytes)
   }
 
-  #releaseLarge(): void {
+  #releasePooled(): void {
     if (this.#slab === this.#ownSlab) return
     buffers.release(this.#slab)
     this.#slab = this.#ownSlab
@@ -278,12 +278,12 @@ export class ReplyWriter {
     let at = this.#at
     slab[at++] = type
     if (value >= 10) {
-      let unit = 10
-      while (unit * 10 <= value) unit *= 10
-      for (; unit >= 10; unit = (unit / 10) | 0) {
-        const digit = (value / unit) | 0
+      let power = 10
+      while (power * 10 <= value) power *= 10
+      for (; power >= 10; power = (power / 10) | 0) {
+        const digit = (value / power) | 0
         slab[at++] = ZERO + digit
-        value -= digit * unit
+        value -= digit * power
       }
     }
     slab[at++] = ZERO + value

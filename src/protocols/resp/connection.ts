@@ -23,6 +23,8 @@ import type { ErrorCounter, ReplySink, ReplyWriter } from '../commands/reply-wri
 import type { ChannelKind, Receiver } from '../commands/session/pubsub.ts'
 import { Session, type SessionControl } from '../commands/session/session.ts'
 import { unsubscribeAll } from '../commands/table/server/pubsub.ts'
+import { Dispatcher, type DispatcherContext } from '../commands/execute/dispatcher.ts'
+import { type RespServerState, Session, type SessionControl } from '../commands/session/session.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
@@ -415,7 +417,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed' || socket.destroyed) return true
     this.#context.counters.bytesOut += end
     this.#takenBytes += end
-    const isFree = end > SLAB_BYTES ? this.#writeLarge(buffer, end) : this.#write(buffer, end)
+    const isFree = end > SLAB_BYTES ? this.#writePooled(buffer, end) : this.#write(buffer, end)
     if (this.#unsentBytes > 0) {
       if (socket.writableNeedDrain) this.#throttled = true
       // Reported at once, because one message can be written to many subscribers in one event-loop
@@ -441,7 +443,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /**
    * Same as `#write` for a buffer from the buffer pool. If the write has to wait, it releases it.
    */
-  #writeLarge(buffer: Buffer, end: number): boolean {
+  #writePooled(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
     // The callback never runs within `write`. The socket has finished with the buffer by then, also
     // after an error.
@@ -566,11 +568,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #execute(): void {
     const { source } = this
     const dispatcher = this.#dispatcher
-    const turn = this.#timeSlice
+    const slice = this.#timeSlice
     while (!this.#throttled && !this.#yielded && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
-        if (source.pendingBytes > 0 && turn.overNow()) this.#yield()
+        if (source.pendingBytes > 0 && slice.overNow()) this.#yield()
         continue
       }
       if (!this.#commandWaiting) {
@@ -595,7 +597,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         ? dispatcher.execute(source.args)
         : dispatcher.refuse(source.refusal))
       if (this.#commandWaiting) break
-      if (source.pendingBytes > 0 && (dispatcher.plain ? turn.over() : turn.overNow())) this.#yield()
+      if (source.pendingBytes > 0 && (dispatcher.plain ? slice.over() : slice.overNow())) this.#yield()
     }
     if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()
   }

@@ -68,7 +68,7 @@ export class CommandBatch extends OperationBatch implements OperationParser {
     return taken
   }
 
-  parse(_run: OperationBatch, at: number, to: number, i: number): number {
+  parse(_batch: OperationBatch, at: number, to: number, i: number): number {
     const end = this.#parseCommand(at, to, i)
     if (end < 0) return -1
     const args = this.#args

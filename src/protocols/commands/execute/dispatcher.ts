@@ -44,7 +44,7 @@ import { isLong, LongCommand } from './long-command.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
-import { type Queued, TransactionRun } from './transaction.ts'
+import { type Queued, TransactionExecutor } from './transaction.ts'
 
 export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
@@ -329,7 +329,7 @@ export class Dispatcher {
       this.#session.writes(this.#cache)
       this.#session.writtenSlots = null
     }
-    new TransactionRun({
+    new TransactionExecutor({
       queue: queue.commands,
       watches,
       session: this.#session,

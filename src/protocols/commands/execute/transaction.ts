@@ -44,7 +44,7 @@ export interface Queued {
 export type RunDirect = (queued: Queued, reply: ReplyWriter, done: () => void) => void
 
 /** A command of a unit, and its position in the queue. */
-interface Member extends UnitCommand {
+interface IndexedCommand extends UnitCommand {
   readonly index: number
 }
 
@@ -53,7 +53,7 @@ interface Member extends UnitCommand {
  * none because it makes no sense.
  */
 interface Part {
-  readonly member: Member
+  readonly unitCommand: IndexedCommand
   readonly from: number
   readonly to: number
   readonly refused: string | null
@@ -63,7 +63,7 @@ interface Part {
 
 /** The commands that were collected for the next unit, and the database after the last one. */
 interface Unit {
-  readonly members: Member[]
+  readonly unitCommands: IndexedCommand[]
   database: number
 }
 
@@ -101,11 +101,11 @@ export interface TransactionOptions {
 /** Commands without keys on which the following commands depend. */
 const PREPARING: ReadonlySet<string> = new Set(['auth', 'hello', 'client|ack', 'script|load', 'debug'])
 
-export class TransactionRun {
+export class TransactionExecutor {
   readonly #options: TransactionOptions
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
-  readonly #turn: TimeSlice
+  readonly #slice: TimeSlice
   /** The next command to answer, and the end of those that were collected for units. */
   #at = 0
   #end = 0
@@ -122,8 +122,8 @@ export class TransactionRun {
     this.#options = options
     this.#queue = options.queue
     this.#reply = options.reply
-    this.#unit = { members: [], database: options.session.database }
-    this.#turn = new TimeSlice(options.clock)
+    this.#unit = { unitCommands: [], database: options.session.database }
+    this.#slice = new TimeSlice(options.clock)
   }
 
   get #cache(): Cache {
@@ -132,10 +132,10 @@ export class TransactionRun {
 
   /** Continues while results come at once. Uses a loop, because a queue may be long. */
   run(): void {
-    this.#turn.begin()
+    this.#slice.begin()
     for (;;) {
       if (this.#options.gone()) return
-      if (this.#turn.overNow()) {
+      if (this.#slice.overNow()) {
         this.#options.clock.soon(() => this.run())
         return
       }
@@ -163,7 +163,7 @@ export class TransactionRun {
     }
     const queued = this.#queue[this.#at] as Queued
     if (this.#at === this.#end && !divides(queued, this.#options.session.database)) {
-      this.#unit = { members: [], database: this.#options.session.database }
+      this.#unit = { unitCommands: [], database: this.#options.session.database }
       next(true)
       return
     }
@@ -187,20 +187,20 @@ export class TransactionRun {
     ) {
       const { command, args } = queued
       const { action } = command
-      const member = { command, args, database: unit.database, index: this.#end++ }
-      if (isOnKeys(command)) unit.members.push(member)
+      const unitCommand = { command, args, database: unit.database, index: this.#end++ }
+      if (isOnKeys(command)) unit.unitCommands.push(unitCommand)
       else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
       else if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined) {
-        this.#addScript(unit, member, action.script ?? asScript(command), next)
+        this.#addScript(unit, unitCommand, action.script ?? asScript(command), next)
         return
       }
     }
     this.#unit = null
-    const { members } = unit
+    const { unitCommands } = unit
     const watches = this.#begun ? [] : this.#options.watches
-    if (members.some(({ command, script }) => script !== undefined || command.action.kind === 'atomic'))
-      this.#executeAtomically(members, watches, next)
-    else this.#transact(members, watches, next)
+    if (unitCommands.some(({ command, script }) => script !== undefined || command.action.kind === 'atomic'))
+      this.#executeAtomically(unitCommands, watches, next)
+    else this.#transact(unitCommands, watches, next)
   }
 
   #select(unit: Unit, databaseOf: NonNullable<SessionCommand['database']>, args: Arguments): void {
@@ -212,18 +212,18 @@ export class TransactionRun {
     }
   }
 
-  #addScript(unit: Unit, member: Member, callOf: NonNullable<SessionCommand['script']>, next: Next): void {
+  #addScript(unit: Unit, unitCommand: IndexedCommand, callOf: NonNullable<SessionCommand['script']>, next: Next): void {
     const { session, count } = this.#options
-    count(member.command)
+    count(unitCommand.command)
     try {
-      session.server.scripts.prepare(callOf(member.args, session), (script) => {
-        if (typeof script === 'string') this.#replies.set(member.index, () => this.#reply.error(script))
-        else unit.members.push({ ...member, script })
+      session.server.scripts.prepare(callOf(unitCommand.args, session), (script) => {
+        if (typeof script === 'string') this.#replies.set(unitCommand.index, () => this.#reply.error(script))
+        else unit.unitCommands.push({ ...unitCommand, script })
         next(true)
       })
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error
-      this.#replies.set(member.index, () => this.#reply.error(error.message, error.encoding))
+      this.#replies.set(unitCommand.index, () => this.#reply.error(error.message, error.encoding))
       next(true)
     }
   }
@@ -236,18 +236,18 @@ export class TransactionRun {
   }
 
   /** Executes commands of which one depends on the results of its operations. */
-  #executeAtomically(members: readonly Member[], watches: readonly Watch[], next: Next): void {
+  #executeAtomically(unitCommands: readonly IndexedCommand[], watches: readonly Watch[], next: Next): void {
     const { session, clock, atomic } = this.#options
     const reply = this.#reply
-    const groups = watches.length > 0 || this.#cache.cluster.alone ? [members] : bySlot(members)
+    const groups = watches.length > 0 || this.#cache.cluster.alone ? [unitCommands] : bySlot(unitCommands)
     let isAborted = false
     const begin = (group: number, onFinish: () => void): boolean => {
-      const commands = groups[group] as readonly Member[]
+      const commands = groups[group] as readonly IndexedCommand[]
       atomic.run({ session, protocol: reply.protocol, commands, watches }, (error, replies) => {
         isAborted = replies === null && !this.#begun && groups.length === 1
         if (isAborted && error === null) reply.nilArray()
         else if (isAborted && error !== null) reply.error(errorText(error, Op.Get))
-        for (const [i, member] of commands.entries()) this.#keepReply(member, error, replies?.[i] ?? NO_BYTES)
+        for (const [i, unitCommand] of commands.entries()) this.#keepReply(unitCommand, error, replies?.[i] ?? NO_BYTES)
         onFinish()
       })
       return true
@@ -255,7 +255,7 @@ export class TransactionRun {
     beginEach(clock, groups.length, begin, () => (isAborted ? next(false) : this.#executed(next)))
   }
 
-  #keepReply({ index, script }: Member, error: CacheError | null, bytes: Buffer): void {
+  #keepReply({ index, script }: IndexedCommand, error: CacheError | null, bytes: Buffer): void {
     const reply = this.#reply
     if (error !== null) this.#replies.set(index, () => reply.error(errorText(error, Op.Get)))
     else {
@@ -286,11 +286,11 @@ export class TransactionRun {
   }
 
   /** Executes commands whose operations are known in advance. */
-  #transact(members: readonly Member[], watches: readonly Watch[], next: Next): void {
+  #transact(unitCommands: readonly IndexedCommand[], watches: readonly Watch[], next: Next): void {
     const first = !this.#begun
     const operations = watches.map(requirement)
     const required = operations.length
-    const parts = members.map((member) => prepare(member, operations, this.#options.session))
+    const parts = unitCommands.map((unitCommand) => prepare(unitCommand, operations, this.#options.session))
     for (let i = required; i < operations.length; i++) this.#options.adapt(operations[i] as Operation)
     for (let i = 0; i < required; i++) (operations[i] as Operation).skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -305,7 +305,7 @@ export class TransactionRun {
         return
       }
       for (const part of parts)
-        this.#replies.set(part.member.index, () => this.#writeReply(part, operations, outcomes, errors))
+        this.#replies.set(part.unitCommand.index, () => this.#writeReply(part, operations, outcomes, errors))
       this.#executed(next)
     }
     const executed = (error: CacheError | null): void => {
@@ -333,8 +333,8 @@ export class TransactionRun {
     outcomes: readonly (SavedOutcome | null)[],
     errors: readonly (CacheError | null)[],
   ): void {
-    const { member, from, to, refused } = part
-    const { action } = member.command
+    const { unitCommand, from, to, refused } = part
+    const { action } = unitCommand.command
     const error = worstOf(errors.slice(from, to))
     if (refused !== null) {
       this.#reply.error(refused)
@@ -342,14 +342,14 @@ export class TransactionRun {
       const partly = outcomes.slice(from, to).some((outcome) => outcome?.written)
       this.#reply.error(errorText(error, operations[from]?.code ?? Op.Get, partly))
     } else if (action.kind === 'many') {
-      action.writeReply(this.#reply, outcomes.slice(from, to), member.args)
+      action.writeReply(this.#reply, outcomes.slice(from, to), unitCommand.args)
     } else if (action.kind === 'one') {
       const outcome = outcomes[from] as SavedOutcome
       if (outcome.error !== null) {
         const failure = new CacheError(outcome.error, ERRORS[outcome.error].meaning)
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
-        action.writeReply(this.#reply, outcome, member.args, action.needsTime === true ? this.#cache.nowMs : 0)
+        action.writeReply(this.#reply, outcome, unitCommand.args, action.needsTime === true ? this.#cache.nowMs : 0)
         // The outcome is a copy, and may hold a whole collection.
         if (outcomeBytes(outcome) > SMALL_RESULT_BYTES) garbage.discard((outcome.entry as Entry).value.buffer)
       }
@@ -392,15 +392,16 @@ function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['scri
 }
 
 /** One group for each slot if the unit has only scripts and plain commands, on one slot each. */
-function bySlot(members: readonly Member[]): (readonly Member[])[] {
-  const slots = members.map((member) => [...new Set(storedKeysOf(member).map((key) => slotOf(key)))])
-  if (members.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1)) return [members]
-  return [...Map.groupBy(members, (_, i) => slots[i]?.[0]).values()]
+function bySlot(unitCommands: readonly IndexedCommand[]): (readonly IndexedCommand[])[] {
+  const slots = unitCommands.map((unitCommand) => [...new Set(storedKeysOf(unitCommand).map((key) => slotOf(key)))])
+  if (unitCommands.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1))
+    return [unitCommands]
+  return [...Map.groupBy(unitCommands, (_, i) => slots[i]?.[0]).values()]
 }
 
 /** Puts the command's operations behind those there are. */
-function prepare(member: Member, operations: Operation[], session: Session): Part {
-  const { command, args, database } = member
+function prepare(unitCommand: IndexedCommand, operations: Operation[], session: Session): Part {
+  const { command, args, database } = unitCommand
   const { cache } = session
   const { action } = command
   const from = operations.length
@@ -415,9 +416,9 @@ function prepare(member: Member, operations: Operation[], session: Session): Par
     if (database !== session.database) for (const operation of operations.slice(from)) operation.storeKeys(database)
     const atomic = action.kind === 'one' || (action.kind === 'many' && action.atomic)
     const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from), cache)
-    return { member, from, to: operations.length, refused: null, spansSlots }
+    return { unitCommand, from, to: operations.length, refused: null, spansSlots }
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error
-    return { member, from, to: from, refused: error.message, spansSlots: false }
+    return { unitCommand, from, to: from, refused: error.message, spansSlots: false }
   }
 }

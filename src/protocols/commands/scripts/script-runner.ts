@@ -36,9 +36,16 @@ import {
 import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
 import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
-import { TransactionRun } from '../execute/transaction.ts'
+import { TransactionExecutor } from '../execute/transaction.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
+import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
+import { checkChannel } from '../table/arguments/name-argument.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { isLongScan } from '../table/keys/keyspace.ts'
+import { errorText, writeCacheError } from '../table/outcome-reply.ts'
+import { type Denial, denialOf } from '../table/permissions.ts'
 import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
 import { checkChannel } from '../table/arguments/name-argument.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
@@ -498,7 +505,7 @@ export class ScriptRunner implements Scripts {
           finish()
         } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
       } else if (atomic === null) {
-        new TransactionRun({
+        new TransactionExecutor({
           queue: [{ command, args }],
           watches: [],
           session,

@@ -72,7 +72,7 @@ export class PubSub {
   readonly #channels = { channel: new Map<string, Set<Receiver>>(), shard: new Map<string, Set<Receiver>>() }
   readonly #patterns = new Map<string, Pattern>()
   readonly #clock: Clock
-  readonly #turn: TimeSlice
+  readonly #slice: TimeSlice
   readonly #waiting: Delivery[] = []
   #waitingBytes = 0
   deliveredTotal = 0
@@ -81,7 +81,7 @@ export class PubSub {
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#turn = new TimeSlice(clock)
+    this.#slice = new TimeSlice(clock)
   }
 
   channelCount(kind: ChannelKind): number {
@@ -185,10 +185,10 @@ export class PubSub {
 
   /** Delivers waiting messages until none is left or the time slice ends. */
   #handOut(): void {
-    const turn = this.#turn.begin()
+    const slice = this.#slice.begin()
     for (let delivery = this.#waiting[0]; delivery !== undefined; delivery = this.#waiting[0]) {
       while (handNext(delivery)) {
-        if (turn.overNow()) {
+        if (slice.overNow()) {
           this.#clock.soon(() => this.#handOut())
           return
         }

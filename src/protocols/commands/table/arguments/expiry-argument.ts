@@ -9,23 +9,23 @@ import type { Arguments } from '../../arguments.ts'
 import { invalidExpireTime, ReplyError } from '../../reply-error.ts'
 import { integerArgument } from './integer-argument.ts'
 
-export interface ExpiryUnit {
+export interface ExpiryFormat {
   /** Unix time, or relative to now. */
   readonly mode: typeof ExpiryMode.At | typeof ExpiryMode.In
   /** Milliseconds in one unit. */
-  readonly unitMs: 1 | 1000
+  readonly scaleMs: 1 | 1000
 }
 
-export const SECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1000 }
-export const MILLISECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1 }
-export const AT_SECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1000 }
-export const AT_MILLISECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1 }
+export const SECONDS_FROM_NOW: ExpiryFormat = { mode: ExpiryMode.In, scaleMs: 1000 }
+export const MILLISECONDS_FROM_NOW: ExpiryFormat = { mode: ExpiryMode.In, scaleMs: 1 }
+export const AT_SECOND: ExpiryFormat = { mode: ExpiryMode.At, scaleMs: 1000 }
+export const AT_MILLISECOND: ExpiryFormat = { mode: ExpiryMode.At, scaleMs: 1 }
 
 /**
  * Returns the unit that the option in argument `i` selects, or `null` if the argument is no expiry
  * option.
  */
-export function expiryUnit(args: Arguments, i: number): ExpiryUnit | null {
+export function expiryFormat(args: Arguments, i: number): ExpiryFormat | null {
   if (args.is(i, 'EX')) return SECONDS_FROM_NOW
   if (args.is(i, 'PX')) return MILLISECONDS_FROM_NOW
   if (args.is(i, 'EXAT')) return AT_SECOND
@@ -43,10 +43,16 @@ const MAX_REDIS_LIFE_MS = MAX_REDIS_MS - 2n ** 42n
 const MIN_SECONDS = -(2n ** 63n) / 1000n
 
 /** For SET and GETEX: the value must be positive. `command` is in lower case. */
-export function setExpiry(operation: Operation, args: Arguments, i: number, unit: ExpiryUnit, command: string): void {
+export function setExpiry(
+  operation: Operation,
+  args: Arguments,
+  i: number,
+  format: ExpiryFormat,
+  command: string,
+): void {
   const amount = integerArgument(args, i)
   if (amount <= 0) throw new ReplyError(invalidExpireTime(command))
-  giveExpiry(operation, amount, unit, command)
+  giveExpiry(operation, amount, format, command)
 }
 
 /** For EXPIRE and its variants: an expiry in the past is valid and deletes the key. */
@@ -54,23 +60,23 @@ export function setAnyExpiry(
   operation: Operation,
   args: Arguments,
   i: number,
-  unit: ExpiryUnit,
+  format: ExpiryFormat,
   command: string,
 ): void {
   const amount = integerArgument(args, i)
-  if (unit.unitMs === 1000 && amount < MIN_SECONDS) throw new ReplyError(invalidExpireTime(command))
-  giveExpiry(operation, amount, unit, command)
+  if (format.scaleMs === 1000 && amount < MIN_SECONDS) throw new ReplyError(invalidExpireTime(command))
+  giveExpiry(operation, amount, format, command)
 }
 
 function giveExpiry(
   operation: Operation,
   amount: number | bigint,
-  { mode, unitMs }: ExpiryUnit,
+  { mode, scaleMs }: ExpiryFormat,
   command: string,
 ): void {
-  const ms = Number(amount) * unitMs
+  const ms = Number(amount) * scaleMs
   const maxMs = mode === ExpiryMode.At ? MAX_EXPIRY_MS : MAX_LIFE_MS
-  if (ms > maxMs && BigInt(amount) * BigInt(unitMs) > (mode === ExpiryMode.At ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {
+  if (ms > maxMs && BigInt(amount) * BigInt(scaleMs) > (mode === ExpiryMode.At ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {
     throw new ReplyError(invalidExpireTime(command))
   }
   operation.setExpiry(mode, Math.max(Math.min(ms, maxMs), -MAX_EXPIRY_MS))

@@ -13,7 +13,7 @@ import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
 import { replyValue } from '../builders.ts'
-import { type ExpiryUnit, expiryUnit, setExpiry } from './expiry-argument.ts'
+import { type ExpiryFormat, expiryFormat, setExpiry } from './expiry-argument.ts'
 import { integerArgument } from './integer-argument.ts'
 import { tagArguments } from './tag-arguments.ts'
 
@@ -27,7 +27,7 @@ const INVALID_VERSION = 'ERR the version must come from GETENTRY'
  * messages. Throws `ReplyError`.
  */
 export function applySetOptions(args: Arguments, operation: Operation, command: string = 'set'): void {
-  let unit: ExpiryUnit | null = null
+  let format: ExpiryFormat | null = null
   let amountAt = 0
   for (let i = OPTIONS_AT; i < args.count; i++) {
     const { condition } = operation
@@ -57,17 +57,17 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       operation.flags |= Flag.KeepTags
     } else if (args.is(i, 'GET')) {
       operation.flags |= Flag.WantOld
-    } else if (args.is(i, 'KEEPTTL') && unit === null) {
+    } else if (args.is(i, 'KEEPTTL') && format === null) {
       operation.setExpiry(ExpiryMode.Keep)
     } else {
-      const said = expiryUnit(args, i)
-      const other = operation.expiry === ExpiryMode.Keep || (unit !== null && unit !== said)
+      const said = expiryFormat(args, i)
+      const other = operation.expiry === ExpiryMode.Keep || (format !== null && format !== said)
       if (said === null || other || i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
-      unit = said
+      format = said
       amountAt = ++i
     }
   }
-  if (unit !== null) setExpiry(operation, args, amountAt, unit, command)
+  if (format !== null) setExpiry(operation, args, amountAt, format, command)
 }
 
 /** The condition that the entry has the version in argument `i`, as `GETENTRY` returns it. */

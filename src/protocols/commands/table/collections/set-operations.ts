@@ -56,17 +56,17 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
 }
 
 const move: AtomicCommand['run'] = (args, execute, reply) => {
-  const member = args.bytes(3)
+  const element = args.bytes(3)
   const lengthOf = (i: number): number => execute(prepareStrings(args, new Operation(), i, SetCommand.Length)).count
-  const isMember = !runCommand(execute, args, 1, SetCommand.Has, member).next().isNull
+  const isInSource = !runCommand(execute, args, 1, SetCommand.Has, element).next().isNull
   // As in Redis, the destination may have any type if there is no source.
   if (lengthOf(1) > 0) lengthOf(2)
-  if (isMember && !args.bytes(1).equals(args.bytes(2))) {
+  if (isInSource && !args.bytes(1).equals(args.bytes(2))) {
     // If this fails, nothing was removed.
-    runCommand(execute, args, 2, SetCommand.Add, member)
-    runCommand(execute, args, 1, SetCommand.Remove, member)
+    runCommand(execute, args, 2, SetCommand.Add, element)
+    runCommand(execute, args, 1, SetCommand.Remove, element)
   }
-  reply.integer(isMember ? 1 : 0)
+  reply.integer(isInSource ? 1 : 0)
 }
 
 const READ = {

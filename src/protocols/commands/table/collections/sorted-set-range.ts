@@ -23,7 +23,7 @@ type Limits = readonly [options: number, min: Argument, max: Argument]
 
 function limitsOf(args: Arguments, by: By, minAt: number, maxAt: number): Limits {
   if (by === RangeBy.Rank) return [by, integerArgument(args, minAt), integerArgument(args, maxAt)]
-  if (by === RangeBy.Lex) return [by, memberLimit(args, minAt), memberLimit(args, maxAt)]
+  if (by === RangeBy.Lex) return [by, lexLimit(args, minAt), lexLimit(args, maxAt)]
   const isAbove = args.buffer[args.start(minAt)] === OPENING
   const isBelow = args.buffer[args.start(maxAt)] === OPENING
   const min = parseDouble(args.buffer, args.start(minAt) + (isAbove ? 1 : 0), args.end(minAt))
@@ -36,10 +36,10 @@ function limitsOf(args: Arguments, by: By, minAt: number, maxAt: number): Limits
   ]
 }
 
-function memberLimit(args: Arguments, i: number): Buffer {
+function lexLimit(args: Arguments, i: number): Buffer {
   const limit = args.bytes(i)
-  const hasMember = limit[0] === OPENING || limit[0] === INCLUSIVE
-  if (!hasMember && (limit.length !== 1 || (limit[0] !== MINUS && limit[0] !== PLUS)))
+  const hasElement = limit[0] === OPENING || limit[0] === INCLUSIVE
+  if (!hasElement && (limit.length !== 1 || (limit[0] !== MINUS && limit[0] !== PLUS)))
     throw new ReplyError('ERR min or max not valid string range item')
   return limit
 }

@@ -16,10 +16,10 @@ const MAX_FREQUENCY = 255
 
 const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   let replaces = false
-  let unit = MILLISECONDS_FROM_NOW
+  let format = MILLISECONDS_FROM_NOW
   for (let i = OPTIONS_AT; i < args.count; i++) {
     if (args.is(i, 'REPLACE')) replaces = true
-    else if (args.is(i, 'ABSTTL')) unit = AT_MILLISECOND
+    else if (args.is(i, 'ABSTTL')) format = AT_MILLISECOND
     else if (args.is(i, 'IDLETIME') && i + 1 < args.count) checkRange(args, ++i, 'IDLETIME', Number.POSITIVE_INFINITY)
     else if (args.is(i, 'FREQ') && i + 1 < args.count) checkRange(args, ++i, 'FREQ', MAX_FREQUENCY)
     else throw new ReplyError(SYNTAX_ERROR)
@@ -33,7 +33,7 @@ const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
   const { kind, value } = load(payload, cache.limits.maxValueBytes)
   on(operation, Op.Set, args, 1).setValue(value).kind = kind
-  if (ttl > 0) setExpiry(operation, args, TTL_AT, unit, 'restore')
+  if (ttl > 0) setExpiry(operation, args, TTL_AT, format, 'restore')
   execute(operation)
   reply.ok()
 }

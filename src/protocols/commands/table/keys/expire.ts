@@ -11,7 +11,7 @@ import { ReplyError } from '../../reply-error.ts'
 import {
   AT_MILLISECOND,
   AT_SECOND,
-  type ExpiryUnit,
+  type ExpiryFormat,
   MILLISECONDS_FROM_NOW,
   SECONDS_FROM_NOW,
   setAnyExpiry,
@@ -43,13 +43,13 @@ function conditionOf(args: Arguments): Condition {
   return xx ? Condition.IfVolatile : Condition.Always
 }
 
-function expire(unit: ExpiryUnit, command: string): OneOperation {
+function expire(format: ExpiryFormat, command: string): OneOperation {
   return {
     kind: 'one',
     prepare: (args, operation) => {
       on(operation, Op.Expire, args, 1)
       if (args.count > OPTIONS_AT) operation.condition = conditionOf(args)
-      setAnyExpiry(operation, args, 2, unit, command)
+      setAnyExpiry(operation, args, 2, format, command)
     },
     writeReply: replyWritten,
   }

@@ -19,7 +19,7 @@ const EMBEDDED_BYTES = 44
 
 /** Limits for the compact encodings of collections: items of sets and hashes, members, bytes. */
 const COMPACT_ITEMS = 512
-const COMPACT_MEMBERS = 128
+const COMPACT_SORTED_ITEMS = 128
 const COMPACT_BYTES = 64
 
 const KEY_AT = 2
@@ -52,7 +52,7 @@ function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
 }
 
 function collectionEncoding({ buffer, items, kind, length }: Collection): string {
-  let isCompact = length <= (kind === ValueKind.SortedSet ? COMPACT_MEMBERS : COMPACT_ITEMS)
+  let isCompact = length <= (kind === ValueKind.SortedSet ? COMPACT_SORTED_ITEMS : COMPACT_ITEMS)
   for (let more = isCompact && items.first(); more && isCompact; more = items.next()) {
     const { keyStart, keyEnd, valueStart, valueEnd } = items
     if (kind === ValueKind.Set) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null

@@ -154,15 +154,15 @@ interface Range {
  */
 function rangeOf(args: Arguments, i: number, length: number): Range {
   if (args.count <= i) return { start: 0, end: length * 8 }
-  const unit = args.count > i + 2 && args.is(i + 2, 'BIT') ? 1 : 8
-  const total = (length * 8) / unit
+  const bitsPerStep = args.count > i + 2 && args.is(i + 2, 'BIT') ? 1 : 8
+  const total = (length * 8) / bitsPerStep
   const position = (at: number): number => {
     const given = Number(integerArgument(args, at))
     return Math.max(0, given < 0 ? total + given : given)
   }
   const start = position(i)
   const last = args.count > i + 1 ? Math.min(position(i + 1), total - 1) : total - 1
-  return { start: start * unit, end: (last + 1) * unit }
+  return { start: start * bitsPerStep, end: (last + 1) * bitsPerStep }
 }
 
 /** Checks the arguments of `rangeOf`. */

@@ -9,7 +9,7 @@ import { ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../../cache
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
-import { type ExpiryUnit, expiryUnit, setExpiry } from '../arguments/expiry-argument.ts'
+import { type ExpiryFormat, expiryFormat, setExpiry } from '../arguments/expiry-argument.ts'
 import { on, replyValue } from '../builders.ts'
 
 const OPTIONS_AT = 2
@@ -40,16 +40,16 @@ export function replyGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments
 
 /** Returns the position of the last expiry value, `NO_OPTION` or `PERSIST`. */
 function option(args: Arguments): number {
-  let unit: ExpiryUnit | null = null
+  let format: ExpiryFormat | null = null
   let found = NO_OPTION
   for (let i = OPTIONS_AT; i < args.count; i++) {
-    if (args.is(i, 'PERSIST') && unit === null) {
+    if (args.is(i, 'PERSIST') && format === null) {
       found = PERSIST
     } else {
-      const said = expiryUnit(args, i)
-      const other = found === PERSIST || (unit !== null && unit !== said)
+      const said = expiryFormat(args, i)
+      const other = found === PERSIST || (format !== null && format !== said)
       if (said === null || other || i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
-      unit = said
+      format = said
       found = ++i
     }
   }
@@ -59,7 +59,7 @@ function option(args: Arguments): number {
 /** Sets the expiry of the operation. Returns an error reply if the value is invalid. */
 function fault(args: Arguments, amountAt: number, operation: Operation): string | null {
   try {
-    setExpiry(operation, args, amountAt, expiryUnit(args, amountAt - 1) as ExpiryUnit, 'getex')
+    setExpiry(operation, args, amountAt, expiryFormat(args, amountAt - 1) as ExpiryFormat, 'getex')
     return null
   } catch (error) {
     if (error instanceof ReplyError) return error.message

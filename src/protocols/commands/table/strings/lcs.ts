@@ -122,14 +122,14 @@ function subsequence(a: Buffer, b: Buffer, table: ArrayLike<number>, length: num
 /** Returns the contiguous matches, the last one first. */
 function matches(a: Buffer, b: Buffer, table: ArrayLike<number>): Match[] {
   const found: Match[] = []
-  let run: Match | null = null
+  let current: Match | null = null
   walkBack(a, b, table, (i, j) => {
-    if (run !== null && run.aFirst === i + 1 && run.bFirst === j + 1) {
-      run = { ...run, aFirst: i, bFirst: j }
-      found[found.length - 1] = run
+    if (current !== null && current.aFirst === i + 1 && current.bFirst === j + 1) {
+      current = { ...current, aFirst: i, bFirst: j }
+      found[found.length - 1] = current
     } else {
-      run = { aFirst: i, aLast: i, bFirst: j, bLast: j }
-      found.push(run)
+      current = { aFirst: i, aLast: i, bFirst: j, bLast: j }
+      found.push(current)
     }
   })
   return found

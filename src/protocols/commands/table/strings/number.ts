@@ -7,7 +7,7 @@ import type { Entry } from '../../../../model/entry.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
-import { expiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
+import { expiryFormat, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument, MIN_INTEGER } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, replyValue, updates, withValue } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
@@ -41,11 +41,15 @@ function prepareIncrex(args: Arguments, operation: Operation): void {
   let expiryAt = 0
   let amountAt = 0
   for (let i = 2; i < args.count; i++) {
-    const unit = expiryUnit(args, i)
+    const format = expiryFormat(args, i)
     if (args.is(i, 'ENX') && operation.flags === 0) operation.flags = Flag.KeepOldExpiry
     else if (i + 1 < args.count && args.is(i, 'BYINT') && amountAt === 0) amountAt = ++i
-    else if (i + 1 < args.count && (unit === SECONDS_FROM_NOW || unit === MILLISECONDS_FROM_NOW) && expiryAt === 0) {
-      setExpiry(operation, args, ++i, unit, 'increx')
+    else if (
+      i + 1 < args.count &&
+      (format === SECONDS_FROM_NOW || format === MILLISECONDS_FROM_NOW) &&
+      expiryAt === 0
+    ) {
+      setExpiry(operation, args, ++i, format, 'increx')
       expiryAt = i
     } else throw new ReplyError(SYNTAX_ERROR)
   }

@@ -5,7 +5,7 @@
 import { Condition, Flag, Op, type Operation } from '../../../../cache/operation.ts'
 import { isCollection } from '../../../../model/entry.ts'
 import type { Arguments } from '../../arguments.ts'
-import { type ExpiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
+import { type ExpiryFormat, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { applySetOptions, hasSetOptions, replySet } from '../arguments/set-options.ts'
 import {
   ONE_KEY,
@@ -37,10 +37,10 @@ function set(args: Arguments, operation: Operation): Operation {
 }
 
 /** SETEX and PSETEX have the TTL before the value. */
-function setExpiring(unit: ExpiryUnit, command: string): (args: Arguments, operation: Operation) => void {
+function setExpiring(format: ExpiryFormat, command: string): (args: Arguments, operation: Operation) => void {
   return (args, operation) => {
     withValue(on(operation, Op.Set, args, 1), args, 3)
-    setExpiry(operation, args, 2, unit, command)
+    setExpiry(operation, args, 2, format, command)
   }
 }
 

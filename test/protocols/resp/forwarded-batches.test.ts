@@ -9,7 +9,7 @@ import { encodeCommand } from '../../support/raw-resp.ts'
 import { until } from '../../support/until.ts'
 import { type Client, HeldCache, type Running, serversOf } from './harness.ts'
 
-const test = suite('protocols/resp/forwarded-runs')
+const test = suite('protocols/resp/forwarded-batches')
 const start = serversOf(test)
 
 /** Requests for `far…` keys wait for the test. All others are answered immediately. */
