@@ -23,25 +23,25 @@ export const NO_KEY: KeySpec = [0, 0, 0, 0, 0]
 export const ONE_KEY: KeyRange = [1, 1, 1]
 export const TWO_KEYS: KeyRange = [1, 2, 1]
 export const ALL_KEYS: KeyRange = [1, -1, 1]
-/** Another argument follows the keys. */
+/** All arguments are keys except the last one, such as the timeout of BLPOP. */
 export const KEYS_BEFORE_LAST: KeyRange = [1, -2, 1]
-/** Keys and values alternate. */
+/** Keys and values alternate, as in MSET. */
 export const PAIRED_KEYS: KeyRange = [1, -1, 2]
-/** The key of a subcommand. */
+/** One key that follows the name of a subcommand, as in OBJECT ENCODING. */
 export const SUBCOMMAND_KEY: KeyRange = [2, 2, 1]
 /** The number of keys is an argument (`movablekeys`). */
 export const COUNTED_KEYS: KeyRange = [0, 0, 0]
 
-/** The command returns something that depends on the value. */
+/** The key spec of a command that returns something that depends on the value. */
 export const reads = (keys: KeyRange): KeySpec => [...keys, READS, READS]
 export const writes = (keys: KeyRange): KeySpec => [...keys, WRITES, WRITES]
-/** The command writes, and returns something that depends on the old value. */
+/** The key spec of a command that writes, and returns something that depends on the old value. */
 export const updates = (keys: KeyRange): KeySpec => [...keys, READS | WRITES, READS | WRITES]
-/** The command returns only facts about the key, such as its existence. */
+/** The key spec of a command that returns only facts about the key, such as its existence. */
 export const probes = (keys: KeyRange): KeySpec => [...keys, 0, 0]
-/** SET. */
+/** The key spec of SET, which writes the key, and also reads it with an option such as GET. */
 export const sets = (keys: KeyRange): KeySpec => [...keys, WRITES | READS_BY_OPTION, WRITES | READS_BY_OPTION]
-/** RENAME. */
+/** The key spec of commands such as RENAME: the source is read and written, the target written. */
 export const MOVED_KEYS: KeySpec = [...TWO_KEYS, READS | WRITES, WRITES]
 export const COPIED_KEYS: KeySpec = [...TWO_KEYS, READS, WRITES]
 
@@ -129,7 +129,7 @@ export function replyWhen<T = void>(
   if (!isDone) later = call.later()
 }
 
-/** `replyWhen` for a call that can fail. */
+/** Like `replyWhen`, for a call that can fail. An error of the cache becomes an error reply. */
 export function replyWithResult<T>(
   call: Call,
   start: (done: Done<T>) => void,
@@ -142,13 +142,13 @@ export function replyWithResult<T>(
   )
 }
 
-/** For commands that are no operation on a key. */
+/** Finishes a deferred reply with an error of the cache. */
 export function finishWithError(later: DeferredReply, error: CacheError): void {
   later.reply.error(errorText(error, Op.Get))
   later.finish()
 }
 
-/** A command with subcommands. */
+/** Returns the row of a container: a command with subcommands, such as CLIENT. */
 export function containerRow(
   name: string,
   group: CommandRow['group'],

@@ -21,18 +21,26 @@ export class ResolvedCommand {
   readonly name: string
   readonly id: number
   readonly action: Action
-  /** Includes the name of the container. */
+  /** The arity of the row. For a subcommand, it counts the name of the container too. */
   readonly arity: number
   readonly writes: boolean
-  /** PUBLISH and SPUBLISH. They count as writes for CLIENT PAUSE and for read-only scripts. */
+  /**
+   * True for PUBLISH and SPUBLISH, which count as writes for CLIENT PAUSE and read-only scripts.
+   */
   readonly publishes: boolean
-  /** CLIENT TRACKING remembers its keys. The commands of a script are asked themselves. */
+  /**
+   * True if CLIENT TRACKING remembers the keys of the command. False for scripts, whose commands
+   * are tracked one by one.
+   */
   readonly reads: boolean
-  /** `CommandBatch` can contain it. */
+  /** True if a `CommandBatch` can contain the command. */
   readonly isBatched: boolean
-  /** One operation that cannot copy a collection, so a client may run several without a pause. */
+  /**
+   * True for a single operation that cannot copy a collection. A connection may execute several of
+   * these before it checks its time slice.
+   */
   readonly isCheap: boolean
-  /** In the ACL category `dangerous`. */
+  /** True if the command is in the ACL category `dangerous`. */
   readonly dangerous: boolean
   readonly subcommands: readonly ResolvedCommand[]
 
@@ -60,7 +68,7 @@ export class CommandTable {
   /** All commands and subcommands, by ID. */
   readonly all: readonly ResolvedCommand[]
   readonly #top: readonly ResolvedCommand[]
-  /** By user: the result of `isOpenTo`. */
+  /** Caches the result of `isOpenTo` for each user. */
   readonly #open = new WeakMap<User, boolean>()
   readonly #buckets: (readonly ResolvedCommand[] | undefined)[] = new Array(BUCKETS).fill(undefined)
 
@@ -104,7 +112,10 @@ export class CommandTable {
     return undefined
   }
 
-  /** Whether the user may execute every command of one operation on every key. */
+  /**
+   * Whether the user may execute all single-operation commands on all keys, which then need no
+   * check.
+   */
   isOpenTo(user: User): boolean {
     let open = this.#open.get(user)
     if (open === undefined) {
@@ -151,9 +162,9 @@ export function resolveCommand(found: ResolvedCommand | undefined, args: Argumen
 /** Redis quotes at most this many bytes of an unknown command. */
 const SHOWN_BYTES = 128
 
-/** In latin1, because the client may have sent any bytes. */
+/** The error for an unknown command. Its text is latin1, because it quotes bytes of the client. */
 export class UnknownCommandError extends ReplyError {
-  /** Such as `command 'nosuch'`, without the arguments, which may be values. */
+  /** What is unknown, such as `command 'nosuch'`. It has no arguments, which may be user data. */
   readonly subject: string
 
   constructor(subject: string, details: string = '') {
@@ -165,7 +176,7 @@ export class UnknownCommandError extends ReplyError {
 function unknownCommand(args: Arguments): UnknownCommandError {
   const name = untilZero(args, 0, SHOWN_BYTES)
   const reason = whyUnsupported(name.toLowerCase())
-  // Libraries recognise a missing command by the first words.
+  // Keep the first words of Redis's error, by which libraries recognise a missing command.
   if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`)
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {
@@ -174,7 +185,7 @@ function unknownCommand(args: Arguments): UnknownCommandError {
   return new UnknownCommandError(`command '${name}'`, `, with args beginning with: ${shown}`)
 }
 
-/** `container` is in upper case. */
+/** Returns the error for an unknown subcommand. `container` is the command name in upper case. */
 function unknownSubcommand(args: Arguments, container: string): UnknownCommandError {
   const name = untilZero(args, 1, SHOWN_BYTES)
   const reason = whyUnsupported(`${container}|${name}`.toLowerCase())

@@ -50,13 +50,13 @@ export type CommandFlag =
   | 'blocking'
   | 'movablekeys'
 
-/** With an option such as GET, the command also reads the key. */
+/** An access flag for keys that a command reads only with an option, as SET does with GET. */
 export const READS_BY_OPTION = 4
 
 /**
  * Positions of the keys. The name of the command, or of its container, is at 0. All 0 for no keys.
  * A negative last position counts from the end. `access` combines `READS`, `WRITES` and
- * `READS_BY_OPTION`; the last key may have another one.
+ * `READS_BY_OPTION`; `lastAccess` is the same for the last key.
  */
 export type KeySpec = readonly [first: number, last: number, step: number, access: number, lastAccess: number]
 
@@ -69,11 +69,17 @@ export interface CommandRow {
    */
   readonly arity: number
   readonly flags: readonly CommandFlag[]
-  /** Which arguments are keys, and what the command does with them. See `reads` in row.ts. */
+  /** Which arguments are keys, and what the command does with them. See `reads` in builders.ts. */
   readonly keys: KeySpec
-  /** The argument with the number of keys, which follow it. `keys` has no positions then. */
+  /**
+   * The index of the `numkeys` argument, which the keys follow. The positions in `keys` are then
+   * ignored.
+   */
   readonly keyCountAt?: number
-  /** The command only writes its first key. With `keyCountAt`, this is argument 1. */
+  /**
+   * The first key is a destination, which is written and not read. With `keyCountAt`, the
+   * destination is argument 1.
+   */
   readonly writesFirst?: true
   /**
    * For SORT: the key after STORE is written, and patterns after BY and GET stand for further keys
@@ -89,7 +95,7 @@ export interface CommandRow {
   readonly group: CommandGroup
   /** ACL categories in addition to those that follow from the flags and the group. */
   readonly categories?: readonly Category[]
-  /** In lower case: the command whose permission this one needs. */
+  /** For an alias: the lower-case name of the command whose ACL permission applies. */
   readonly aliasOf?: string
   /** One sentence for COMMAND DOCS and docs/reference/redis-commands.md. */
   readonly summary: string
@@ -106,7 +112,7 @@ export interface CommandRow {
 
 export type Action = OneOperation | ManyOperations | AtomicCommand | SessionCommand | SubcommandTable
 
-/** A command of one operation. This is the hot path: it allocates nothing. */
+/** A command that consists of one operation of the cache. This hot path allocates nothing. */
 export interface OneOperation {
   readonly kind: 'one'
   /** Fills in the operation. Its bytes may be views of the arguments. Throws `ReplyError`. */
@@ -124,7 +130,9 @@ export interface SavedOutcome extends Outcome {
   readonly entry: Entry | null
 }
 
-/** The arguments are keys to read, or keys and values to set, without options. */
+/**
+ * Marks a command whose arguments are only keys to read (MGET), or keys and values to set (MSET).
+ */
 export type PlainAccess = 'get' | 'set'
 
 /** A command of several operations. */
@@ -159,9 +167,9 @@ export interface ManyOperations {
 export interface AtomicCommand {
   readonly kind: 'atomic'
   /**
-   * Executes operations on the keys of the command without interruption, and writes one reply. Can
-   * be called again if nothing could be stored. `execute` throws a `CacheError` if an operation
-   * fails. Its outcome is valid until the next one.
+   * Executes operations on the keys of the command without interruption, and writes one reply. The
+   * cache may call this function again if the writes were not stored. `execute` throws a
+   * `CacheError` if an operation fails. Its outcome is valid until the next one.
    */
   readonly run: (
     args: Arguments,
@@ -170,9 +178,9 @@ export interface AtomicCommand {
     cache: Pick<Cache, 'cluster' | 'database' | 'limits'>,
   ) => void
   /**
-   * For a command that blocks while its reply is null: how long at most. 0 for no limit, and
-   * `undefined` if it does not block. Throws `ReplyError`. In transactions and scripts, the command
-   * replies null at once.
+   * Returns the timeout of a command that blocks while its reply is null: 0 for no limit,
+   * `undefined` if this call does not block. Throws `ReplyError`. In transactions and scripts, the
+   * command replies null at once.
    */
   readonly timeoutMs?: (args: Arguments) => number | undefined
   /**
@@ -180,13 +188,14 @@ export interface AtomicCommand {
    * so that all attempts mean the same.
    */
   readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
-  /** For a command that blocks as a consumer: its group. See `WaitingRequest.group`. */
+  /** Returns the consumer group in which a blocked XREADGROUP waits. See `WaitingRequest.group`. */
   readonly group?: (args: Arguments) => string
 }
 
 /**
- * What one member does for a command that covers all: see `execute/member-commands.ts`. `self` is
- * the client, at its own member. Throws `ReplyError` before it has any effect.
+ * Executes one member's share of a command that covers all members, such as CLIENT KILL
+ * (`execute/member-commands.ts`). `self` is the calling client, or `null` at other members. Throws
+ * `ReplyError` only before it has any effect.
  */
 export type MemberPart = (args: Arguments, server: RespServerState, self: Session | null) => string
 
@@ -195,11 +204,14 @@ export interface SessionCommand {
   readonly kind: 'direct'
   readonly run: (call: Call) => void
   readonly part?: MemberPart
-  /** For SELECT: the database of the following commands. Throws `ReplyError`. */
+  /** For SELECT: returns the database of the following commands. Throws `ReplyError`. */
   readonly database?: (args: Arguments, session: Session) => number
-  /** For commands on all keys: replies at once, with `Cache.local`. Throws `ReplyError`. */
+  /**
+   * For commands such as KEYS in atomic scripts: replies at once, from the keys in `Cache.local`.
+   * Throws `ReplyError`.
+   */
   readonly runLocally?: (call: Omit<Call, 'later'>) => void
-  /** For EVAL: what it runs. Throws `ReplyError`. */
+  /** For EVAL and its variants: parses the arguments into a script call. Throws `ReplyError`. */
   readonly script?: (args: Arguments, session: Session) => ScriptCall
 }
 
@@ -217,9 +229,9 @@ export interface Call {
   readonly cache: Cache
   /** Writer for replies that are complete before `run` returns. */
   readonly reply: ReplyWriter
-  /** The caller is a script with keys, which gets an error in place of a deferred reply. */
+  /** True if the caller is an atomic script, which gets an error in place of a deferred reply. */
   readonly mustNotWait?: boolean
-  /** The caller is a script. */
+  /** True if a script has called the command. */
   readonly isOfScript?: boolean
   /**
    * Defers the reply. The returned arguments stay valid until `finish`. The next command of the

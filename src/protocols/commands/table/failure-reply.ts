@@ -9,7 +9,7 @@ import { NO_SUCH_KEY, NOT_A_FLOAT, NOT_AN_INTEGER } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { SavedOutcome } from './command.ts'
 
-/** Redis names the parameter of its own limit. */
+/** The error of Redis for a string that is too long. It names a parameter that only Redis has. */
 export const STRING_TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 /** Returns the error reply, including its code. `operation` is the code of the operation. */

@@ -5,12 +5,15 @@ import { type CommandRow, READS_BY_OPTION } from './command.ts'
 
 type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
 
-/** The options of XREADGROUP have 8 words. The limit keeps the search for its keys short. */
+/**
+ * The last position at which STREAMS is searched, which keeps the search short. The options of
+ * XREADGROUP need 8 words.
+ */
 const MAX_STREAMS_AT = 17
 
 /**
- * The next argument after `i` that is a key, or 0 after the last one. `i` is 0 for the first key.
- * O(1).
+ * Returns the index of the next key argument after `i`, or 0 after the last one. Pass 0 for the
+ * first key. O(1).
  */
 export function keyAfter(
   { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts, readsStreams }: Keys,
@@ -29,14 +32,14 @@ export function keyAfter(
     return next > 0 && next <= end && next < args.count ? next : 0
   }
   const last = keyCountAt + (keyCountAt < args.count ? Number(args.text(keyCountAt, 'latin1')) : 0)
-  // There are none, or the number is wrong: then the command fails.
+  // `numkeys` is 0 or invalid. If it is invalid, the command fails when it is executed.
   if (!(last > keyCountAt && last < args.count)) return 0
   if (i === 0 && writesFirst) return 1
   const next = Math.max(i, keyCountAt) + 1
   return next <= last ? next : 0
 }
 
-/** `READS` and `WRITES` for the key in argument `i`. */
+/** Returns how a command uses the key in argument `i`, as a combination of `READS` and `WRITES`. */
 export function accessTo(
   { keys: [first, last, , access, lastAccess], keyCountAt, writesFirst, sorts }: Keys,
   args: Arguments,
@@ -49,14 +52,14 @@ export function accessTo(
   return hasReadingOption(args) ? READS | WRITES : WRITES
 }
 
-/** The argument after STREAMS of XREAD or XREADGROUP, or 0. */
+/** Returns the index of the argument after STREAMS of XREAD or XREADGROUP, or 0. */
 export function firstStreamAt(args: Arguments): number {
   for (let i = 1; i <= MAX_STREAMS_AT && i + 1 < args.count; i += args.is(i, 'GROUP') ? 3 : args.is(i, 'NOACK') ? 1 : 2)
     if (args.is(i, 'STREAMS')) return i + 1
   return 0
 }
 
-/** The argument after the last occurrence of an option of SORT, or 0. */
+/** Returns the index of the value of SORT's option `name`, or 0. The last occurrence counts. */
 function sortOption(args: Arguments, name: string): number {
   let found = 0
   for (let i = 2; i + 1 < args.count; i++) {
@@ -67,14 +70,14 @@ function sortOption(args: Arguments, name: string): number {
   return found
 }
 
-/** The argument with a pattern for keys that SORT reads, or 0. */
+/** Returns the index of a BY or GET pattern with which SORT reads other keys, or 0. */
 export function keyPatternAt({ sorts }: Keys, args: Arguments): number {
   if (sorts !== true) return 0
   const by = sortOption(args, 'BY')
   return by > 0 && args.bytes(by).includes('*') ? by : sortOption(args, 'GET')
 }
 
-/** SET with GET returns the old value, and IFEQ tells whether it is the given one. */
+/** Whether SET reveals the old value: GET returns it, and IFEQ compares it. */
 function hasReadingOption(args: Arguments): boolean {
   for (let i = 3; i < args.count; i++) if (args.is(i, 'GET') || args.is(i, 'IFEQ')) return true
   return false

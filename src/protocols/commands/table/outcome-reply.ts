@@ -27,7 +27,7 @@ const IN_REDIS_WORDS: ReadonlySet<ErrorCode> = new Set([
   'STREAM_EXHAUSTED',
 ])
 
-/** The text of Redis Cluster. */
+/** The error reply of Redis Cluster for keys in different slots. */
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot"
 
 /** Memory that an operation in progress and its outcome use in addition to their bytes. */
@@ -35,7 +35,7 @@ export const OPERATION_OVERHEAD_BYTES = 400
 /** Upper bound for the length line and line ends of a value. */
 const FRAME_BYTES = 32
 
-/** Memory of a saved outcome. It is at least the size of its reply. */
+/** Estimates the memory of a saved outcome in bytes. It is at least the size of its reply. */
 export function outcomeBytes(outcome: Outcome): number {
   return entryBytes(outcome.entry)
 }
@@ -45,12 +45,12 @@ export function entryBytes(entry: Entry | null): number {
   return FRAME_BYTES + (entry === null ? 0 : entry.bytes)
 }
 
-/** Replaces the values of a read of many keys if they exceed the output limit. */
+/** Returns the error for a command such as MGET whose values exceed the output limit. */
 export function replyTooLarge(limitBytes: number): string {
   return `ERR the reply would be over outputBufferLimitBytes (${limitBytes})`
 }
 
-/** For a command of a transaction whose earlier replies have used up the limit. */
+/** The error for a command of a transaction whose earlier replies have used up the size limit. */
 export const NO_ROOM_FOR_REPLY: string = failureText('RESPONSE_TOO_LARGE', Op.Get)
 
 /**

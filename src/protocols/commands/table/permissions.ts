@@ -30,7 +30,7 @@ export function categoriesOf({ action, flags, group, categories = [] }: CommandR
   // SORT is a generic command, but belongs to the categories of the types that it sorts.
   if (own !== undefined && action.kind !== 'container' && !found.has('list')) found.add(own)
   if (flags.includes('write')) found.add('write')
-  // Scripts may call any command.
+  // EVAL_RO is not in the category `read`: the commands of its script are checked one by one.
   if (flags.includes('readonly') && group !== 'scripting') found.add('read')
   if (flags.includes('pubsub')) found.add('pubsub')
   if (flags.includes('blocking')) found.add('blocking')
@@ -39,7 +39,7 @@ export function categoriesOf({ action, flags, group, categories = [] }: CommandR
   return [...found]
 }
 
-/** Returns all commands and subcommands. */
+/** Returns the name and ACL categories of all commands and subcommands. */
 export function commandPermissions(rows: readonly CommandRow[], container: string = ''): readonly CommandPermission[] {
   return rows.flatMap((row) => {
     const name = `${container}${row.name.toLowerCase()}`
@@ -51,18 +51,18 @@ export function commandPermissions(rows: readonly CommandRow[], container: strin
 /** Why a user may not execute a command. */
 export interface Denial {
   readonly reason: 'command' | 'key' | 'channel'
-  /** The command, key or channel. */
+  /** The name of the command, key or channel that the user may not use. */
   readonly object: string
 }
 
-/** The error replies of Redis 7.0. */
+/** The error replies of Redis 7.0 for a command that the ACL denies. */
 export const NO_PERMISSION: Readonly<Record<Denial['reason'], (object: string) => string>> = {
   command: (name) => `NOPERM this user has no permissions to run the '${name}' command`,
   key: () => 'NOPERM this user has no permissions to access one of the keys used as arguments',
   channel: () => 'NOPERM this user has no permissions to access one of the channels used as arguments',
 }
 
-/** Returns `null` if the user may execute the command. */
+/** Returns why the user may not execute the command with these arguments, or `null` if allowed. */
 export function denialOf(user: User, command: ResolvedCommand, args: Arguments): Denial | null {
   if (!user.mayRun(command.name)) return { reason: 'command', object: command.name }
   const key = user.usesAllKeys ? 0 : deniedKey(user, command, args)
@@ -71,7 +71,10 @@ export function denialOf(user: User, command: ResolvedCommand, args: Arguments):
   return channel > 0 ? { reason: 'channel', object: args.text(channel) } : null
 }
 
-/** Returns the argument with the first key that the user may not use in this way, or 0. */
+/**
+ * Returns the index of the first key argument that the ACL denies, or 0. A pattern of SORT counts
+ * as denied, because it can name any key.
+ */
 function deniedKey(user: User, command: ResolvedCommand, args: Arguments): number {
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))
     if (!user.mayUseKey(accessTo(command.row, args, i), args.buffer, args.start(i), args.end(i))) return i

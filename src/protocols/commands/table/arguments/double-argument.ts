@@ -1,4 +1,4 @@
-/** Numbers as doubles: scores of sorted sets. */
+/** Parses and encodes arguments that are doubles, such as the scores of sorted sets. */
 import type { Arguments } from '../../arguments.ts'
 import { NOT_A_FLOAT, ReplyError } from '../../reply-error.ts'
 
@@ -46,14 +46,14 @@ function shortDecimal(buffer: Buffer, start: number, end: number): number {
   return (first === start ? digits : -digits) / divisor
 }
 
-/** Throws `error` if the argument is no number. */
+/** Parses argument `i` as a double. Throws `ReplyError` with the text `error` if it is invalid. */
 export function doubleArgument(args: Arguments, i: number, error: string = NOT_A_FLOAT): number {
   const value = parseDouble(args.buffer, args.start(i), args.end(i))
   if (value === null) throw new ReplyError(error)
   return value
 }
 
-/** The number as an argument of a command on collections. */
+/** Encodes a double in 8 bytes, as the commands of `src/collections` take it. */
 export function doubleBytes(value: number): Buffer {
   const bytes = Buffer.allocUnsafe(8)
   bytes.writeDoubleLE(value)

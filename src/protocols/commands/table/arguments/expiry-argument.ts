@@ -10,9 +10,9 @@ import { invalidExpireTime, ReplyError } from '../../reply-error.ts'
 import { integerArgument } from './integer-argument.ts'
 
 export interface ExpiryFormat {
-  /** Unix time, or relative to now. */
+  /** Whether the number is a Unix time (`At`) or a TTL (`In`). */
   readonly mode: typeof ExpiryMode.At | typeof ExpiryMode.In
-  /** Milliseconds in one unit. */
+  /** The factor that converts the number to milliseconds. */
   readonly scaleMs: 1 | 1000
 }
 
@@ -22,8 +22,7 @@ export const AT_SECOND: ExpiryFormat = { mode: ExpiryMode.At, scaleMs: 1000 }
 export const AT_MILLISECOND: ExpiryFormat = { mode: ExpiryMode.At, scaleMs: 1 }
 
 /**
- * Returns the unit that the option in argument `i` selects, or `null` if the argument is no expiry
- * option.
+ * Returns the format that EX, PX, EXAT or PXAT in argument `i` selects, or `null` for other words.
  */
 export function expiryFormat(args: Arguments, i: number): ExpiryFormat | null {
   if (args.is(i, 'EX')) return SECONDS_FROM_NOW
@@ -32,7 +31,7 @@ export function expiryFormat(args: Arguments, i: number): ExpiryFormat | null {
   return args.is(i, 'PXAT') ? AT_MILLISECOND : null
 }
 
-/** The latest expiry time. */
+/** The latest expiry time that the cache stores, in ms since 1970. */
 const MAX_EXPIRY_MS = 2 ** 47
 /** The longest TTL. Added to any time before the year 2109, it stays below `MAX_EXPIRY_MS`. */
 const MAX_LIFE_MS = MAX_EXPIRY_MS - 2 ** 42
@@ -42,7 +41,10 @@ const MAX_REDIS_LIFE_MS = MAX_REDIS_MS - 2n ** 42n
 /** Smaller values overflow 64 bits when they are converted to milliseconds. */
 const MIN_SECONDS = -(2n ** 63n) / 1000n
 
-/** For SET and GETEX: the value must be positive. `command` is in lower case. */
+/**
+ * Sets the expiry of SET or GETEX from argument `i`, which must be positive. `command` is the name
+ * for error messages, in lower case.
+ */
 export function setExpiry(
   operation: Operation,
   args: Arguments,
@@ -55,7 +57,10 @@ export function setExpiry(
   giveExpiry(operation, amount, format, command)
 }
 
-/** For EXPIRE and its variants: an expiry in the past is valid and deletes the key. */
+/**
+ * Sets the expiry of EXPIRE or a variant from argument `i`. A time in the past is valid and deletes
+ * the key.
+ */
 export function setAnyExpiry(
   operation: Operation,
   args: Arguments,

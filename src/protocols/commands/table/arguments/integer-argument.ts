@@ -38,7 +38,10 @@ export function integerArgument(args: Arguments, i: number): number | bigint {
   return value
 }
 
-/** Throws `error` unless the argument is a 64-bit integer from `least` on. */
+/**
+ * Parses argument `i` as a 64-bit integer of at least `least`. Otherwise throws `ReplyError` with
+ * the text `error`.
+ */
 export function countArgument(args: Arguments, i: number, error: string, least: number = 0): number | bigint {
   const count = parseInteger(args.buffer, args.start(i), args.end(i))
   if (count === null || count < least) throw new ReplyError(error)

@@ -6,7 +6,10 @@ import type { Limits } from '../../../../cache/cache.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 
-/** Returns a view of the pattern in argument `i`. It has room for a key with escaped characters. */
+/**
+ * Returns a view of the pattern in argument `i`. The limit is twice that of a key, so that each
+ * character can be escaped.
+ */
 export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
   if (args.length(i) > 2 * maxKeyBytes)
     throw new ReplyError(`ERR pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)

@@ -8,7 +8,7 @@ const DEFAULT_COUNT = 10
 
 /** An empty cursor is 0, as in Redis. */
 const CURSOR = /^\d{0,15}$/
-/** Cursors are below this. */
+/** The exclusive upper limit for a cursor. */
 const CURSOR_END = 2 ** 48
 
 export interface ScanOptions {

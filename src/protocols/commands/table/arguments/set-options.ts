@@ -18,7 +18,7 @@ import { integerArgument } from './integer-argument.ts'
 import { tagArguments } from './tag-arguments.ts'
 
 const OPTIONS_AT = 3
-/** Names of members have at most 253 characters. */
+/** Limit for the text of a version. It contains the name of a member, of at most 253 characters. */
 const MAX_VERSION_BYTES = 300
 const INVALID_VERSION = 'ERR the version must come from GETENTRY'
 
@@ -70,13 +70,13 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
   if (format !== null) setExpiry(operation, args, amountAt, format, command)
 }
 
-/** The condition that the entry has the version in argument `i`, as `GETENTRY` returns it. */
+/** Makes the operation conditional on the version in argument `i`, as GETENTRY returns it. */
 export function requireVersion(operation: Operation, args: Arguments, i: number): void {
   operation.condition = Condition.IfVersion
   readVersion(operation, args, i, INVALID_VERSION)
 }
 
-/** The condition that argument `i` is the token of the key's lease. */
+/** Makes the operation conditional on the lease token in argument `i`, as GETLEASE returns it. */
 export function requireLease(operation: Operation, args: Arguments, i: number): void {
   operation.condition = Condition.IfLease
   readVersion(operation, args, i, 'ERR the token must come from GETLEASE')
@@ -108,7 +108,7 @@ export function replySet(reply: ReplyWriter, outcome: Outcome, args: Arguments):
     else if (args.is(i, 'XX')) refused = !outcome.existed
     else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION') || args.is(i, 'IFLEASE')) {
       refused = !outcome.written
-      // The expected value could have the name of an option.
+      // Skip the expected value, which could look like an option.
       i++
     }
   }

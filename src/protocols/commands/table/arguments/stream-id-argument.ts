@@ -4,7 +4,7 @@ import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 
 const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument'
-/** The limit of Redis. */
+/** Limit for the text of a stream ID, as in Redis. */
 const MAX_ID_LENGTH = 127
 const ID = /^\s*\+?(\d+)(?:-(?:\s*\+?(\d+)|(\*)))?$/
 
@@ -16,7 +16,10 @@ function textOf(args: Arguments, i: number): string {
   return args.text(i, 'latin1')
 }
 
-/** For `ms-*`, returns only the 8 bytes of the milliseconds. */
+/**
+ * Parses a stream ID into 16 bytes. `missingSequence` completes an ID without a sequence number. If
+ * `mayBeOpen`, `ms-*` is valid too, and yields only the 8 bytes of the milliseconds.
+ */
 function parse(text: string, missingSequence: bigint, mayBeOpen: boolean = false): Buffer {
   const [, first, second, star] = ID.exec(text) ?? []
   if (first === undefined || (star !== undefined && !mayBeOpen)) throw new ReplyError(INVALID_ID)
@@ -34,7 +37,7 @@ export function idArgument(args: Arguments, i: number): Buffer {
   return parse(textOf(args, i), 0n)
 }
 
-/** The ID of a new entry, as `StreamCommand.Add` takes it: also `ms-*` and `*`. */
+/** Parses the ID argument of XADD for `StreamCommand.Add`. `ms-*` and `*` are valid too. */
 export function newIdArgument(args: Arguments, i: number): Buffer {
   return args.is(i, '*') ? Buffer.alloc(0) : parse(textOf(args, i), 0n, true)
 }
@@ -46,7 +49,7 @@ export function adjacentId(id: Buffer, step: 1n | -1n): Buffer | null {
   return streamId(number >> 64n, number & MAX_ID_PART)
 }
 
-/** The first or the last ID of a range: also `-`, `+`, and an excluded ID after `(`. */
+/** Parses the first or last ID of a range. `-` and `+` are valid too, and `(` excludes the ID. */
 export function boundArgument(args: Arguments, i: number, bound: 'start' | 'end'): Buffer {
   const text = textOf(args, i)
   if (text === '-' || text === '+') return text === '-' ? LOWEST_ID : HIGHEST_ID

@@ -24,11 +24,11 @@ import type { AtomicCommand, OneOperation } from '../command.ts'
 import { CommandWriter } from './command-writer.ts'
 
 const KEY_AT = 1
-/** The limit of Redis: 63 bits, including the present time. */
+/** Limit for the timeout of a blocking command. As in Redis, the end time must fit in 63 bits. */
 export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
 const NO_ITEMS: readonly Buffer[] = []
 const strings = new StringReader()
-/** For all commands. They are encoded one by one. */
+/** All commands share this writer, because they are encoded one after the other. */
 export const commandWriter: CommandWriter = new CommandWriter()
 
 /** Prepares the command `code` on the key in argument `i`. */
@@ -77,8 +77,8 @@ export function runCommand(
 }
 
 /**
- * Reads the members in argument `i`, as a part of an atomic command. Throws `CacheError` for a
- * value that has none of the types. The members are valid until the next write.
+ * Reads the elements of the key in argument `i`, as a part of an atomic command. Throws
+ * `CacheError` if its type is not in `kinds`. The elements are valid until the next write.
  */
 export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): MemberSource {
   const operation = on(new Operation(), Op.Get, args, i)
@@ -115,7 +115,10 @@ function codeOf(command: CommandCode): Op {
   return writesCollection(command) ? Op.WriteCollection : Op.ReadCollection
 }
 
-/** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
+/**
+ * Returns the action of a command that passes its arguments unchanged to the collection command
+ * `code`. `check` validates them first, and throws `ReplyError`.
+ */
 export function collectionAction(
   code: CommandCode,
   writeReply: OneOperation['writeReply'],
@@ -131,13 +134,16 @@ export function collectionAction(
   }
 }
 
-/** The returned strings. Valid until the next command. */
+/**
+ * Returns a reader for the strings that a collection command has returned. It is valid until the
+ * next command.
+ */
 export function resultsOf({ entry }: Outcome): StringReader {
   const { value, valueStart, valueEnd } = entry as Entry
   return strings.over(value, valueStart, valueEnd)
 }
 
-/** Replies with the returned number. */
+/** Replies with the number that a collection command has returned. */
 export function replyCount(reply: ReplyWriter, { count }: Outcome): void {
   reply.integer(count)
 }
@@ -198,8 +204,8 @@ export function replyPairs(reply: ReplyWriter, outcome: Outcome): void {
 }
 
 /**
- * A command that waits until it has something to return. The time limit is an argument in seconds,
- * the first one or the last (-1).
+ * Returns the action of a blocking command such as BLPOP, which waits until it has something to
+ * return. Its timeout in seconds is the first argument (`timeoutAt` 1) or the last (-1).
  */
 export function blocks(run: AtomicCommand['run'], timeoutAt: 1 | -1): AtomicCommand {
   return { kind: 'atomic', run, timeoutMs: (args) => timeoutArgument(args, timeoutAt === 1 ? 1 : args.count - 1) }

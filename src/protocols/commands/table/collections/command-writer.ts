@@ -8,7 +8,7 @@ import type { Operation } from '../../../../cache/operation.ts'
 import { type CommandCode, putString, stringBytes } from '../../../../collections/index.ts'
 
 const BLOCK_BYTES = 64 * 1024
-/** Longer commands get memory of their own, so that they do not keep a block. */
+/** Longer commands get a buffer of their own, so that they do not use up the shared block. */
 const MAX_SHARED_BYTES = 4096
 
 const ZERO = 0x30
@@ -22,7 +22,7 @@ export class CommandWriter {
   #start = 0
   #at = 0
 
-  /** Begins the command `code`, whose arguments have up to `bytes` as strings. */
+  /** Begins the command `code`. `bytes` is an upper bound for the size of its encoded arguments. */
   begin(code: CommandCode, bytes: number): this {
     if (bytes >= MAX_SHARED_BYTES) {
       this.#buffer = Buffer.allocUnsafeSlow(bytes + 1)
@@ -45,7 +45,7 @@ export class CommandWriter {
     return this
   }
 
-  /** A decimal integer from 0 to 99. */
+  /** Appends an integer from 0 to 99 as a decimal string. */
   smallInteger(value: number): this {
     const buffer = this.#buffer
     buffer[this.#at++] = value < 10 ? 1 : 2
@@ -67,6 +67,6 @@ export class CommandWriter {
   }
 }
 
-/** Size of `smallInteger` at most, and of `double`. */
+/** The most bytes that `smallInteger` appends. `SCORE_BYTES` is the same for `double`. */
 export const SMALL_INTEGER_BYTES: number = stringBytes(2)
 export const SCORE_BYTES: number = stringBytes(DOUBLE_BYTES)

@@ -26,7 +26,7 @@ function checkPairs(command: string): (args: Arguments) => void {
   }
 }
 
-/** Returns the keys or the values of all items. */
+/** Returns the action of HKEYS or HVALS. `parts` selects the fields or the values. */
 function partsAction(parts: number): OneOperation {
   return {
     kind: 'one',

@@ -24,7 +24,7 @@ function move(args: Arguments, execute: Execute, reply: ReplyWriter, fromLeft: b
     return
   }
   const element = Buffer.from(found.bytes())
-  // If this fails, nothing was removed.
+  // Push before popping, so that a failed push loses no element.
   runCommand(execute, args, 2, toLeft ? ListCommand.PushLeft : ListCommand.PushRight, element)
   runCommand(execute, args, 1, fromLeft ? ListCommand.PopLeft : ListCommand.PopRight)
   reply.bulk(element)
@@ -34,7 +34,9 @@ const runMove: AtomicCommand['run'] = (args, execute, reply) =>
   move(args, execute, reply, isLeft(args, 3), isLeft(args, 4))
 const runRightToLeft: AtomicCommand['run'] = (args, execute, reply) => move(args, execute, reply, false, true)
 
-/** LMPOP: takes elements from the first list that has any. `countAt`: the number of keys. */
+/**
+ * LMPOP and BLMPOP: pops from the first list that is not empty. Argument `countAt` is `numkeys`.
+ */
 function popsSeveral(countAt: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { keysEnd, isSecond, count } = popOptions(args, countAt, ['LEFT', 'RIGHT'])

@@ -14,14 +14,16 @@ const NEGATIVE = 'ERR value is out of range, must be positive'
 const RANK_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
 
-/** A check that arguments `from` to `to` are integers. */
+/** Returns a function that checks that arguments `from` to `to` are integers. */
 function checkIntegers(from: number, to: number): (args: Arguments) => void {
   return (args) => {
     for (let i = from; i <= to; i++) integerArgument(args, i)
   }
 }
 
-/** LPOP and RPOP: one element, or an array if there is a count. */
+/**
+ * Returns the action of LPOP or RPOP, which reply with one element, or an array if given a count.
+ */
 function pops(code: CommandCode, name: string): OneOperation {
   const action = collectionAction(
     code,

@@ -1,4 +1,7 @@
-/** SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER: the choice is made where the key is. */
+/**
+ * SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. The command carries a random seed to the member
+ * that has the key, which chooses the items.
+ */
 import type { Operation } from '../../../../cache/operation.ts'
 import { type CommandCode, ItemPart } from '../../../../collections/index.ts'
 import { randomBelow, SystemRandom } from '../../../../lib/random.ts'
@@ -9,7 +12,9 @@ import type { OneOperation } from '../command.ts'
 import { prepareStrings, replyString, resultsOf } from './actions.ts'
 
 const COUNT_AT = 2
-/** A negative count returns items repeatedly, so it must be limited. */
+/**
+ * Limit for a negative count. It allows repetitions, so the collection does not bound the reply.
+ */
 const MAX_REPETITIONS = 1_000_000
 
 const random = new SystemRandom()
@@ -22,8 +27,8 @@ function countOf(args: Arguments): number {
 }
 
 /**
- * `code` is a command like `SetCommand.Random`. `replyMany` replies if there is a count, and
- * `replyPairs` if WITHVALUES or WITHSCORES follows: `pairs` is this word.
+ * Returns the action for a command like `SetCommand.Random`. `replyMany` writes the reply if there
+ * is a count. `replyPairs` writes it if the option `pairs` (WITHVALUES or WITHSCORES) follows.
  */
 export function randomAction(
   code: CommandCode,

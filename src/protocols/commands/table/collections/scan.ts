@@ -1,4 +1,7 @@
-/** SSCAN, HSCAN and ZSCAN: a page of a collection, which has at least one of its leaves. */
+/**
+ * SSCAN, HSCAN and ZSCAN: return a page of a collection. A page covers at least one leaf of the
+ * collection's tree.
+ */
 import type { Operation, Outcome } from '../../../../cache/operation.ts'
 import { type CommandCode, HashCommand, ItemPart, type StringReader } from '../../../../collections/index.ts'
 import type { Arguments } from '../../arguments.ts'
@@ -7,12 +10,12 @@ import { scanOptions } from '../arguments/scan-options.ts'
 import type { OneOperation } from '../command.ts'
 import { prepareStrings, resultsOf, writeStrings } from './actions.ts'
 
-/** Larger values of COUNT have the same effect. A page is read without interruption. */
+/** A higher COUNT is reduced to this value, because a page is read without interruption. */
 const MAX_COUNT = 1000
 /** Longer patterns would match nothing: see `lib/glob.ts`. */
 const MAX_PATTERN_BYTES = 64 * 1024
 
-/** `code` is a command like `HashCommand.Scan`. `write` replies with its results. */
+/** Returns the action for a command like `HashCommand.Scan`. `write` writes the items of a page. */
 export function scanAction(
   code: CommandCode,
   write: (reply: ReplyWriter, results: StringReader) => void = writeStrings,

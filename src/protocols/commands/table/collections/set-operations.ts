@@ -59,10 +59,10 @@ const move: AtomicCommand['run'] = (args, execute, reply) => {
   const element = args.bytes(3)
   const lengthOf = (i: number): number => execute(prepareStrings(args, new Operation(), i, SetCommand.Length)).count
   const isInSource = !runCommand(execute, args, 1, SetCommand.Has, element).next().isNull
-  // As in Redis, the destination may have any type if there is no source.
+  // Check the type of the destination. As in Redis, it may have any type if there is no source.
   if (lengthOf(1) > 0) lengthOf(2)
   if (isInSource && !args.bytes(1).equals(args.bytes(2))) {
-    // If this fails, nothing was removed.
+    // Add before removing, so that a failed add loses no element.
     runCommand(execute, args, 2, SetCommand.Add, element)
     runCommand(execute, args, 1, SetCommand.Remove, element)
   }

@@ -6,14 +6,17 @@ import type { ReplyWriter } from '../../reply-writer.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 
 export interface PopOptions {
-  /** The argument after the last key. */
+  /** The index of the argument after the last key. */
   readonly keysEnd: number
-  /** The second of both words was given. */
+  /** True if the client gave the second of the two directions: RIGHT or MAX. */
   readonly isSecond: boolean
   readonly count: number
 }
 
-/** Parses LMPOP and ZMPOP: `countAt` is the number of keys. One of `words` follows them. */
+/**
+ * Parses the arguments of LMPOP or ZMPOP. Argument `countAt` is `numkeys`. `words` are the two
+ * directions, one of which must follow the keys.
+ */
 export function popOptions(args: Arguments, countAt: number, words: readonly [string, string]): PopOptions {
   const keysEnd = countAt + 1 + Number(countArgument(args, countAt, 'ERR numkeys should be greater than 0', 1))
   const isSecond = keysEnd < args.count && args.is(keysEnd, words[1])
@@ -25,8 +28,8 @@ export function popOptions(args: Arguments, countAt: number, words: readonly [st
 }
 
 /**
- * Pops from the first key in arguments `from` to `end` that has items. Replies with the key, and
- * leaves the remaining `parts` - 1 parts of the array to `write`. Replies null if there are none.
+ * Pops from the first key in arguments `[from, end)` that has items. The reply is an array of
+ * `parts` elements: the key, and what `write` adds. It is null if no key has items.
  */
 export function popFirst(
   args: Arguments,

@@ -1,5 +1,5 @@
 /**
- * SORT: the elements of a list, set or sorted set in an order.
+ * SORT: returns or stores the sorted elements of a list, set or sorted set.
  *
  * Patterns after BY and GET name further keys: `*` stands for the element. Such keys must be in the
  * slot of the sorted key, unless this member has all slots. Texts are compared by their bytes.
@@ -31,12 +31,12 @@ const collection = new Collection()
 interface Options {
   by: string | null
   readonly get: string[]
-  /** The argument with the key for the result, or 0. */
+  /** The index of the argument with the destination of STORE, or 0 without that option. */
   storeAt: number
   isAlpha: boolean
   isDescending: boolean
   start: number
-  /** -1 for all. */
+  /** The count of LIMIT. Negative: all elements. */
   count: number
 }
 
@@ -58,10 +58,10 @@ function optionsOf(args: Arguments, mayStore: boolean): Options {
   return options
 }
 
-/** Strings have one character for each byte. */
+/** Returns the value that a BY or GET pattern yields for an element. The strings are latin1. */
 type Lookup = (element: string) => string | null
 
-/** Finds the value of a pattern for an element: the value of a key, or with `->` of a field. */
+/** Returns the lookup for a BY or GET pattern. It reads a key, or with `->` a field of a hash. */
 function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (key: Buffer) => boolean): Lookup {
   if (pattern === '#') return (element) => element
   const star = pattern.indexOf('*')
@@ -88,7 +88,7 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
   }
 }
 
-/** Returns the elements, and whether they have an order. */
+/** Returns the elements of the key to sort. `isOrdered` is false for a set, which has no order. */
 function elementsOf(args: Arguments, execute: Execute): { elements: string[]; isOrdered: boolean } {
   const operation = on(new Operation(), Op.Get, args, 1)
   operation.flags = Flag.AnyType
@@ -110,7 +110,7 @@ function compare<T extends string | number>(one: T, other: T): number {
 function inOrder(elements: readonly string[], isAlpha: boolean, weightOf: Lookup): string[] {
   const weighed = elements.map((element) => {
     const text = weightOf(element)
-    // Elements without a text come first.
+    // The prefix `+` sorts missing weights before all others, even before empty ones.
     return { element, weight: isAlpha ? (text === null ? '' : `+${text}`) : numberOf(text ?? '') }
   })
   weighed.sort((one, other) => compare(one.weight, other.weight) || (isAlpha ? 0 : compare(one.element, other.element)))

@@ -1,4 +1,4 @@
-/** Commands on several sorted sets. Sets can be sources too: their members have the score 1. */
+/** Commands on several sorted sets. Sets can be sources too: their elements have the score 1. */
 import type { Execute } from '../../../../cache/cache.ts'
 import {
   AddOption,
@@ -30,7 +30,7 @@ import { writeScore, writeScored } from './sorted-set.ts'
 import { rangeArguments } from './sorted-set-range.ts'
 
 const AGGREGATES: Readonly<Record<string, Aggregate>> = {
-  // The sum of both infinities is 0.
+  // As in Redis, +inf plus -inf is 0 instead of NaN.
   SUM: (one, other) => one + other || 0,
   MIN: Math.min,
   MAX: Math.max,
@@ -53,7 +53,10 @@ interface Combination {
   readonly hasScores: boolean
 }
 
-/** `countAt`: the number of sources. It is 2 for a command that stores the result. */
+/**
+ * Parses the options of ZUNION, ZINTER or ZDIFF, and computes the result. Argument `countAt` is
+ * `numkeys`: 1, or 2 for the variants that store the result.
+ */
 function combinationOf(
   args: Arguments,
   execute: Execute,
@@ -125,7 +128,9 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
   reply.integer(intersectionOf(sources, Math.min, limitOption(args, 2 + sources.length)).length)
 }
 
-/** ZMPOP: removes members of the first sorted set that has any. `countAt`: the number of keys. */
+/**
+ * ZMPOP and BZMPOP: pops from the first sorted set with elements. Argument `countAt` is `numkeys`.
+ */
 function popsSeveral(countAt: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { keysEnd, isSecond, count } = popOptions(args, countAt, ['MIN', 'MAX'])
@@ -136,7 +141,7 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
   }
 }
 
-/** BZPOPMIN and BZPOPMAX: removes a member of the first sorted set that has any. */
+/** BZPOPMIN and BZPOPMAX: pops an element from the first sorted set that is not empty. */
 function popsFirst(options: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const pop = (i: number): StringReader =>

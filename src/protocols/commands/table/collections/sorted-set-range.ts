@@ -44,7 +44,7 @@ function lexLimit(args: Arguments, i: number): Buffer {
   return limit
 }
 
-/** What the name of an older form of ZRANGE says. */
+/** The options that the name of an older command, such as ZREVRANGEBYSCORE, implies. */
 interface Form {
   readonly by?: By
   readonly isReversed?: boolean
@@ -102,7 +102,7 @@ function rangeAction(form?: Form): OneOperation {
   }
 }
 
-/** `code` returns a number. */
+/** Returns the action of a command that takes a range and replies with a count, such as ZCOUNT. */
 function countAction(code: CommandCode, by: By): OneOperation {
   return {
     kind: 'one',

@@ -1,4 +1,4 @@
-/** Commands on members of sorted sets. */
+/** Commands on the elements of sorted sets. */
 
 import { Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import {
@@ -24,7 +24,7 @@ import { scanAction } from './scan.ts'
 const KEY_AT = 1
 const OPTIONS_AT = 2
 
-/** Prepares ZADD or ZINCRBY. `at` is the first score, and a member follows each. */
+/** Prepares ZADD or ZINCRBY. The pairs of score and element begin at argument `at`. */
 function prepareAdd(args: Arguments, operation: Operation, options: number, at: number): void {
   let bytes = SMALL_INTEGER_BYTES
   for (let i = at; i < args.count; i += 2) bytes += stringBytes(args.length(i + 1)) + SCORE_BYTES
@@ -90,7 +90,7 @@ function replyScore(reply: ReplyWriter, outcome: Outcome): void {
   writeScore(reply, resultsOf(outcome))
 }
 
-/** Replies with members and their scores, as pairs or as a flat array. */
+/** Replies with elements and their scores, as pairs or as a flat array. */
 export function writeScored(reply: ReplyWriter, results: StringReader, isFlat: boolean): void {
   const strings = results.count()
   reply.array(isFlat ? strings : strings / 2)
@@ -102,7 +102,7 @@ export function writeScored(reply: ReplyWriter, results: StringReader, isFlat: b
   }
 }
 
-/** Replies with members and their scores: pairs in RESP3, a flat array in RESP2. */
+/** Replies with elements and their scores: pairs in RESP3, a flat array in RESP2. */
 export function replyScored(reply: ReplyWriter, outcome: Outcome): void {
   writeScored(reply, resultsOf(outcome), reply.protocol === 2)
 }

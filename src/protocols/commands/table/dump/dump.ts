@@ -47,7 +47,10 @@ function load(payload: Buffer, maxItemBytes: number): LoadedValue {
   }
 }
 
-/** The value has no effect, as in Redis with another eviction policy. */
+/**
+ * Validates IDLETIME or FREQ of RESTORE. The value is then ignored, as Redis does if its eviction
+ * policy does not use it.
+ */
 function checkRange(args: Arguments, i: number, name: string, max: number): void {
   const value = integerArgument(args, i)
   if (value < 0 || value > max)

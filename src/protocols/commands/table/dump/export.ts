@@ -20,18 +20,18 @@ import type { Call, CommandRow, DeferredReply } from '../command.ts'
 import { NO_PERMISSION } from '../permissions.ts'
 import { dumpInParts, PART_BYTES } from './rdb-value.ts'
 
-/** As PEXPIRETIME replies. */
+/** The expiry time of an entry that does not expire, as in the reply of PEXPIRETIME. */
 const NO_EXPIRY = -1
 /** A reply ends at this size, which is half of the lowest `outputBufferLimitBytes`. */
 const REPLY_BYTES = 128 * 1024
-/** What the protocol adds to a part, and to a tag. */
+/** Upper bounds for the bytes of RESP framing around a part of a value, and around a tag. */
 const PART_OVERHEAD_BYTES = 64
 const TAG_OVERHEAD_BYTES = 8
-/** While the kept pages have this size, no further page is read. */
+/** While the pages kept for later replies total this size, no further page is read. */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024
 /** The rest of a page is dropped if no client asks for it in this time. */
 const KEPT_MS = 10_000
-/** The cursor of a rest begins with this text. Other cursors are numbers. */
+/** The prefix of a cursor that names the kept rest of a page. Other cursors are numbers. */
 const REST = 'rest-'
 
 /** A part of the value of an entry. */
@@ -41,7 +41,7 @@ interface Part {
   readonly isLast: boolean
 }
 
-/** The parts of a page that no reply has had yet. */
+/** The parts of a page that were not sent to the client yet. */
 interface Rest {
   readonly parts: Iterable<Part>
   /** The cursor after the page. */
@@ -49,7 +49,7 @@ interface Rest {
   readonly pageBytes: number
 }
 
-/** The rests of pages by their cursors, for each server. */
+/** For each server, the unsent rests of pages by their cursors. */
 const kept = new WeakMap<object, Map<string, Rest>>()
 
 function runExport(call: Call): void {
@@ -97,7 +97,7 @@ function* stringInParts(value: Buffer): Generator<Buffer, void, undefined> {
   for (let at = 0; at === 0 || at < value.length; at += PART_BYTES) yield value.subarray(at, at + PART_BYTES)
 }
 
-/** Replies with the next parts, and keeps the others. */
+/** Replies with the next parts of a page, and keeps the rest under a new cursor. */
 function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: DeferredReply): void {
   const parts: Part[] = []
   let bytes = 0
@@ -121,7 +121,9 @@ function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: De
   })
 }
 
-/** A function of its own, so that the timer does not keep the page. */
+/**
+ * Drops a kept rest after `KEPT_MS`. As a separate function, the timer does not capture the page.
+ */
 function dropLater(rests: Map<string, Rest>, cursor: string, clock: Clock): void {
   clock.after(KEPT_MS, () => rests.delete(cursor))
 }

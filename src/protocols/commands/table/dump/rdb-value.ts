@@ -43,9 +43,9 @@ import { ReplyError } from '../../reply-error.ts'
 import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
 
 /**
- * A value is loaded in one turn of the event loop, and a few compressed bytes can stand for
- * millions of items. Fields, values and scores count one each. `jackdaw import` stores a larger
- * value in parts.
+ * Limit for the items that RESTORE loads. A value is loaded in one event-loop turn, and a few
+ * compressed bytes can stand for millions of items. Fields, values and scores count one each.
+ * `jackdaw import` stores a larger value in parts.
  */
 export const MAX_LOADED_ITEMS = 250_000
 
@@ -58,7 +58,7 @@ const FOOTER_BYTES = 2 + CHECKSUM_BYTES
 const TYPE_STRING = 0
 const TYPE_LIST = 1
 const TYPE_SET = 2
-/** With scores as text. */
+/** A sorted set with its scores as text. */
 const TYPE_OLD_SORTED_SET = 3
 const TYPE_HASH = 4
 const TYPE_SORTED_SET = 5
@@ -74,7 +74,7 @@ const TYPE_QUICKLIST_2 = 18
 const TYPE_STREAM_2 = 19
 const TYPE_SET_LISTPACK = 20
 
-/** The node of a `TYPE_QUICKLIST_2` is a single element. */
+/** Marks a node of a `TYPE_QUICKLIST_2` that is a single element instead of a listpack. */
 const PLAIN_NODE = 1
 
 const WRITTEN_TYPES = tableOf(ValueKind, {
@@ -87,7 +87,7 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
   Stream: TYPE_STREAM,
 })
 
-/** The largest part of `dumpInParts`, without the end of the value. */
+/** The size of the parts that `dumpInParts` yields. Only the last part can be larger. */
 export const PART_BYTES: number = 16 * 1024
 
 /** Returns the value of an entry as DUMP does. O(n). */
@@ -133,7 +133,10 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
   yield writer.raw(sum.update(writer.view()).digest()).view()
 }
 
-/** Pauses after each item, when `writer` may begin to return another one. */
+/**
+ * Writes a stream in the RDB format. Yields after each item, so that the caller can send what was
+ * written and replace the writer.
+ */
 function* dumpStream(stream: Stream, writer: () => ByteWriter): Generator<void, void, undefined> {
   writeLength(writer(), stream.length)
   for (let more = stream.first(); more; more = stream.next())
@@ -160,7 +163,7 @@ export function hasChecksum(payload: Buffer): boolean {
 
 export interface LoadedValue {
   readonly kind: ValueKind
-  /** Valid until the next call. */
+  /** The encoded value. It is valid until the next call of `loadValue`. */
   readonly value: Buffer
 }
 
@@ -181,7 +184,7 @@ class ValueLoader {
   readonly reader: ByteReader
   /** The items, as arguments of the command that adds them. */
   readonly #items = new ByteWriter()
-  /** Bytes that the strings may still have. Compressed ones are much longer than the payload. */
+  /** The budget for decompressed strings, which can be much longer than the payload. */
   #bytesLeft = MAX_COLLECTION_BYTES
   #itemsLeft = MAX_LOADED_ITEMS
   readonly #maxItemBytes: number
@@ -203,7 +206,9 @@ class ValueLoader {
     return readString(this.reader, this.#spend)
   }
 
-  /** Returns the command that adds the items. */
+  /**
+   * Reads the items of a collection into `#items`. Returns the collection command that adds them.
+   */
   #readItems(type: number): CommandCode {
     switch (type) {
       case TYPE_LIST:
@@ -261,7 +266,7 @@ class ValueLoader {
     return buildStream({ ...next.value, entries })
   }
 
-  /** Reads members and scores, after the options of `SortedSetCommand.Add`. */
+  /** Reads the elements and scores of a sorted set, as arguments of `SortedSetCommand.Add`. */
   #readScored(type: number): void {
     writeString(this.#items, Buffer.from('0'))
     let isScore = false

@@ -55,7 +55,7 @@ function expire(format: ExpiryFormat, command: string): OneOperation {
   }
 }
 
-/** `amount` converts the expiry time to the reply. */
+/** Returns the action of TTL or a variant. `amount` converts the expiry time to the reply. */
 function look(amount: (expiresAtMs: number, nowMs: number) => number): OneOperation {
   return {
     kind: 'one',
@@ -70,12 +70,15 @@ function look(amount: (expiresAtMs: number, nowMs: number) => number): OneOperat
   }
 }
 
-/** Rounds as Redis does. */
+/** Converts milliseconds to the nearest second, as Redis does. */
 function inSeconds(ms: number): number {
   return Math.floor((ms + 500) / 1000)
 }
 
-/** At least 0: the key may have expired since it was read, and the clocks of members can differ. */
+/**
+ * Returns the remaining TTL. It is at least 0, because the key may have expired since it was read,
+ * and the clocks of members can differ.
+ */
 export function remainingMs(expiresAtMs: number, nowMs: number): number {
   return Math.max(0, Math.ceil(expiresAtMs - nowMs))
 }

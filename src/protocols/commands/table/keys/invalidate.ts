@@ -9,11 +9,11 @@ import { finishWithError, NO_KEY } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { NO_PERMISSION } from '../permissions.ts'
 
-/** Reads `PREFIX prefix` or `TAG tag ...`. The user must be allowed to write all such keys. */
+/** Parses `PREFIX prefix` or `TAG tag ...`. The user must be allowed to write all such keys. */
 function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup {
   if (args.is(at, 'TAG')) {
     if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
-    // Read as a tag, the misplaced option would delete the keys that the client wants to count.
+    // Refuse a trailing DRYRUN. Taken as a tag, it would delete the keys that were to be counted.
     if (args.count > at + 2 && args.is(args.count - 1, 'DRYRUN'))
       throw new ReplyError('ERR DRYRUN must come before TAG')
     return { tags: tagArguments(args, at + 1, args.count - at - 1) }
@@ -45,7 +45,7 @@ function runInvalidate(call: Call): void {
       return
     }
     const { unreached } = result
-    // Clients recognize the error by its text.
+    // Do not change the text of this error: clients recognise the error by it.
     if (unreached.length === 0) later.reply.ok()
     else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
     later.finish()

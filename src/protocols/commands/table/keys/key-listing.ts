@@ -31,10 +31,10 @@ class KeyList {
   /** The last key, for the cursor. */
   last: Buffer | null = null
   count = 0
-  /** There are more keys than the limits allow. */
+  /** True if the listing stopped at a limit, and more keys match. */
   more = false
 
-  /** `values`: the value of each key follows it. */
+  /** With `values`, the list has the value of each key after the key. */
   constructor(values: boolean) {
     this.#values = values
   }
@@ -66,13 +66,17 @@ class KeyList {
   }
 }
 
-/** Unlike Redis, lists show only keys that the user may read. */
+/**
+ * Returns a filter for the keys that the user may read. Unlike in Redis, listings hide the others.
+ */
 export function readableBy(user: User | null): (entry: Pick<Entry, 'key' | 'keyStart' | 'keyEnd'>) => boolean {
   if (user?.readsAllKeys === true) return () => true
   return ({ key, keyStart, keyEnd }) => user?.mayRead(key, keyStart, keyEnd) === true
 }
 
-/** Returns a function that adds an entry if it belongs to the list, and says whether to go on. */
+/**
+ * Returns a visitor that adds matching, readable entries to `keys`. It returns false at a limit.
+ */
 function gatherer(
   keys: KeyList,
   user: User | null,

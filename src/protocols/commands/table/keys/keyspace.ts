@@ -24,9 +24,12 @@ const TOO_MANY_KEYS = 'ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH 
 /** Keys that RANDOMKEY draws before it searches for one that the user may read. */
 const MAX_DRAWS = 20
 
-/** Larger values of COUNT have the same effect. */
+/** A higher COUNT of SCAN is reduced to this value. */
 const MAX_COUNT = 10_000
-/** Each page asks all members, and a script asks for one page after the other. */
+/**
+ * In a script, a lower COUNT is raised to this value. Each page costs a round trip to all members,
+ * and a script reads page after page.
+ */
 const MIN_COUNT_IN_SCRIPTS = 1000
 
 /** Returns the prefix that all keys matching the pattern have. */
@@ -84,7 +87,9 @@ function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) 
 
 type LocalCall = Omit<Call, 'later'>
 
-/** Returns a function that writes all matching keys. */
+/**
+ * Collects the matching keys of `Cache.local`. Returns a function that writes them as the reply.
+ */
 function localKeys(call: LocalCall, pattern: Buffer | null, type: string | null): () => void {
   const prefix = literalPrefix(pattern ?? NO_BYTES)
   const keys = listLocalKeys(call, prefix, {
@@ -100,7 +105,10 @@ function runKeysLocally(call: LocalCall): void {
   localKeys(call, patternArgument(call.args, 1, call.cache.limits), null)()
 }
 
-/** One page has all keys, whatever the cursor. Redis allows any number of keys, and repetitions. */
+/**
+ * SCAN in an atomic script: returns all keys in one page, whatever the cursor. Redis allows a page
+ * to have any number of keys, and to repeat keys.
+ */
 function runScanLocally(call: LocalCall): void {
   const { pattern, type } = keyScanOptions(call.args, call.cache.limits)
   const writeKeys = localKeys(call, pattern, type)
@@ -151,7 +159,10 @@ function runDbsize(call: Call): void {
   })
 }
 
-/** A user who may read few keys gets the first of them instead of a random one. */
+/**
+ * RANDOMKEY. If `MAX_DRAWS` draws find no key that the user may read, it returns the first readable
+ * key instead.
+ */
 function runRandomKey(call: Call): void {
   const later = call.later()
   const { user } = call.session
@@ -186,8 +197,8 @@ function findKey(call: Call, done: Done<Buffer | null>): void {
 }
 
 /**
- * ASYNC and SYNC have the same effect: the keys disappear at once, and their memory is released in
- * small steps.
+ * Returns the action of FLUSHALL or FLUSHDB. ASYNC and SYNC have the same effect: the keys
+ * disappear at once, and their memory is released in small steps.
  */
 const flush = (all: boolean): SessionCommand => ({
   kind: 'direct',

@@ -21,7 +21,7 @@ function milliseconds(args: Arguments, i: number, name: string, least: number, m
   return ms
 }
 
-/** Argument 2, and the option from argument `optionAt` on. */
+/** Parses the lease duration in argument 2, and the option REFRESH at argument `optionAt`. */
 function readTimes(args: Arguments, optionAt: number): Pick<LeaseRequest, 'leaseMs' | 'refreshMs'> {
   const leaseMs = milliseconds(args, 2, 'the lease', 1, MAX_LEASE_MS)
   if (args.count === optionAt) return { leaseMs, refreshMs: 0 }

@@ -8,7 +8,7 @@ import { MEMORY_USAGE } from './object.ts'
 
 /** From this share of the limit on, a member evicts entries or rejects writes. */
 const FULL_SHARE = 0.95
-/** More client memory than this share of the limit is unusual. */
+/** MEMORY DOCTOR reports client memory above this share of the memory limit. */
 const CLIENTS_SHARE = 0.1
 
 const row = directRows('server', () => 'O(1)')
@@ -58,7 +58,7 @@ interface Memory {
   readonly keys: number
 }
 
-/** Reads the values of INFO, so that both commands agree. */
+/** Reads the memory figures from the fields of INFO, so that MEMORY and INFO agree. */
 function memoryOf(session: Call['session']): Memory {
   const fields = new Map(session.server.info().flatMap(({ fields }) => fields))
   const number = (name: string): number => Number(fields.get(name) ?? 0)

@@ -14,10 +14,13 @@ import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
 import { containerRow, helpRow, on, probes, SUBCOMMAND_KEY } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 
-/** Redis stores longer strings separately from their header. */
+/** Redis uses the encoding `embstr` for strings of up to this length, and `raw` for longer ones. */
 const EMBEDDED_BYTES = 44
 
-/** Limits for the compact encodings of collections: items of sets and hashes, members, bytes. */
+/**
+ * Redis's limits for compact encodings: the items of a set or hash, the items of a sorted set, and
+ * the bytes of one item.
+ */
 const COMPACT_ITEMS = 512
 const COMPACT_SORTED_ITEMS = 128
 const COMPACT_BYTES = 64

@@ -47,7 +47,7 @@ const row = directRows('server', (name) =>
   name === 'GENPASS' || name === 'WHOAMI' ? 'O(1)' : 'O(N) with N users, commands or entries.',
 )
 
-/** `rows` returns all commands, including this one. */
+/** Returns the row of ACL. `rows` returns all commands, including this one. */
 export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
   let table: CommandTable | undefined
   return containerRow('ACL', 'server', '6.0.0', 'Container for commands about users and permissions.', [
@@ -164,7 +164,7 @@ function channelsOf({ rules }: User): string {
   return rules.channels.map((pattern) => `&${pattern}`).join(' ')
 }
 
-/** The user as a line of an ACL file. */
+/** Formats a user as a line of an ACL file. */
 function describe(user: User): string {
   const { rules } = user
   return [

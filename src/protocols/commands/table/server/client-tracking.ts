@@ -79,7 +79,10 @@ function track(call: Call): void {
   )
 }
 
-/** Finds the receiver first, at any member. `done` gets the text of an error. */
+/**
+ * Turns tracking on, after it has found the REDIRECT target at any member. `done` gets the text of
+ * an error, or `null`.
+ */
 function turnOn(
   call: Call,
   options: TrackingOptions,
@@ -140,7 +143,9 @@ function readOptions({ args }: Call): TrackingOptions & { readonly prefixes: rea
   }
 }
 
-/** Throws `ReplyError` for options that exclude each other, or the present ones. */
+/**
+ * Throws `ReplyError` for tracking options that conflict with each other or with the current ones.
+ */
 function refuse(
   { broadcast, optIn, optOut }: TrackingOptions,
   prefixes: readonly string[],

@@ -244,8 +244,8 @@ function maxStale({ args, session, reply }: Call): void {
 }
 
 /**
- * Only the endpoint type NONE is supported: a Service or a proxy may be in between, so the member
- * does not know which addresses the client can reach.
+ * CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported: a Service or a proxy may be
+ * in between, so the member does not know which addresses the client can reach.
  */
 function hearMoves({ args, session, reply }: Call): void {
   const hears = readSwitch(args, 2)
@@ -274,7 +274,7 @@ function setInfo({ args, session, reply }: Call): void {
 function setReply({ args, session }: Call): void {
   if (args.is(2, 'ON')) {
     session.replyMode = 'on'
-    // `reply` discards everything, because replies were off when the command started.
+    // Use `send`: the command's own writer discards everything if replies were off at its start.
     session.control.send((reply) => reply.ok())
   } else if (args.is(2, 'OFF')) {
     session.replyMode = 'off'
@@ -311,7 +311,7 @@ function readType(args: Arguments, i: number): ClientType {
   throw new ReplyError(`ERR Unknown client type '${args.text(i)}'`)
 }
 
-/** Returns the number of closed connections. */
+/** CLIENT KILL at one member. Returns the number of closed connections. */
 function kill(args: Arguments, server: RespServerState, self: Session | null): string {
   const isAddress = args.count === 3
   if (!isAddress && args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)

@@ -3,8 +3,9 @@
  * OWNERS, the primary of each slot in one byte.
  *
  * Each member is primary of some slots and replica of others. Clients allow one role for each
- * address, so all members are listed as masters, and no replicas. COPIES has those. Addresses
- * have the port for cluster clients. Each reply is rendered once for each snapshot and protocol.
+ * address, so all members are listed as masters, and no replicas. CLUSTER COPIES lists the
+ * replicas. Addresses have the port for cluster clients. Each reply is rendered once for each
+ * snapshot and protocol.
  */
 
 import { createHash } from 'node:crypto'
@@ -27,20 +28,24 @@ const FLAGS: Readonly<Record<ClusterMember['state'], string>> = {
   left: ',fail',
 }
 
-/** 40 hexadecimal digits that stand for a member, whatever its life and address. */
+/**
+ * Returns the node ID of a member: 40 hexadecimal digits that survive restarts and new addresses.
+ */
 export function nodeId(name: string): string {
   return createHash('sha1').update(name).digest('hex')
 }
 
-/** 40 hexadecimal digits that stand for one process of a member: a restart changes them. */
+/** Returns the run ID of a member: 40 hexadecimal digits that change with each restart. */
 export function runId({ name, generation }: Pick<ClusterMember, 'name' | 'generation'>): string {
   return createHash('sha1').update(`${name} ${generation}`).digest('hex')
 }
 
-/** The bytes of a whole reply. */
+/** Writes a whole reply that describes a snapshot of the cluster. */
 type Render = (reply: ReplyWriter, snapshot: ClusterSnapshot) => void
 
-/** One rendering of one snapshot, for each protocol. */
+/**
+ * A reply that is rendered once for each cluster snapshot and protocol version, and then cached.
+ */
 export class RenderedReply {
   readonly #render: Render
   readonly #bytes = new WeakMap<ClusterSnapshot, Map<Protocol, Buffer>>()
@@ -77,7 +82,10 @@ export class RenderedReply {
   }
 }
 
-/** Whichever slot a client computes for a key of database 0, it must get to the one primary. */
+/**
+ * Assigns all slots to the primary of unsharded database 0, so that a cluster client reaches that
+ * primary with any key.
+ */
 function asOneShard(snapshot: ClusterSnapshot): ClusterSnapshot {
   const range = snapshot.ranges.find(({ to }) => to >= UNSHARDED_SLOT) as SlotRange
   return { ...snapshot, ranges: [{ ...range, from: 0, to: SLOT_COUNT - 1 }] }
@@ -126,18 +134,20 @@ export const SHARDS = new RenderedReply((reply, snapshot) => {
     reply.text('health')
     reply.text(share.length === 0 && member.state === 'alive' ? 'loading' : HEALTH[member.state])
     if (member.zone === '') continue
-    // As Valkey has it.
+    // The field has the name that Valkey uses.
     reply.text('availability-zone')
     reply.text(member.zone)
   }
 })
 
-/** Members that one byte can tell apart. 0 means none of them. */
+/**
+ * CLUSTER OWNERS has one byte for each slot, and 0 means no owner, so it lists this many members.
+ */
 const MAX_OWNERS = 255
 
 /**
- * A byte for each slot: the place in the list of members, from 1, of the one that serves it. Then
- * the members: run id, host, port and health.
+ * The reply of CLUSTER OWNERS. First, one byte for each slot: the position of its primary in the
+ * list of members, counted from 1. Then that list: run ID, host, port and health.
  */
 export const OWNERS = new RenderedReply((reply, snapshot) => {
   const members = snapshot.members.filter(isShown).slice(0, MAX_OWNERS)
@@ -157,8 +167,9 @@ export const OWNERS = new RenderedReply((reply, snapshot) => {
 })
 
 /**
- * For each member that is alive and not stopping: run id, zone, and a bit for each slot that it has
- * as primary or in-sync replica. The lowest bit of the first byte is slot 0.
+ * The reply of CLUSTER COPIES. For each member that is alive and not stopping: run ID, zone, and a
+ * bit for each slot that it has as primary or in-sync replica. The lowest bit of the first byte is
+ * slot 0.
  */
 export const COPIES = new RenderedReply((reply, { members, ranges }) => {
   const holders = members.filter(({ state, leaving }) => state === 'alive' && !leaving)
@@ -215,7 +226,7 @@ export const INFO = new RenderedReply((reply, { version, members, ranges }) => {
   reply.verbatim('txt', fields.map(([name, value]) => `${name}:${value}\r\n`).join(''))
 })
 
-/** One that left is nobody's concern. */
+/** Members that have left the cluster are not listed in the replies. */
 function isShown({ state }: ClusterMember): boolean {
   return state !== 'left'
 }
@@ -238,7 +249,7 @@ interface OwnedRange {
   readonly owner: string
 }
 
-/** The ranges that have an owner. Neighbours that differ only in their replicas are one range. */
+/** Returns the slot ranges that have an owner. Adjacent ranges with the same owner are merged. */
 function ownedRanges(ranges: readonly SlotRange[]): readonly OwnedRange[] {
   const owned: OwnedRange[] = []
   for (const { from, to, owner } of ranges) {
@@ -250,7 +261,7 @@ function ownedRanges(ranges: readonly SlotRange[]): readonly OwnedRange[] {
   return owned
 }
 
-/** The first and last slots of the ranges of each member. */
+/** Returns the slot ranges that each member owns, by member name. */
 function sharesOf(ranges: readonly SlotRange[]): Map<string, [from: number, to: number][]> {
   const shares = new Map<string, [number, number][]>()
   for (const { from, to, owner } of ownedRanges(ranges)) shares.set(owner, [...(shares.get(owner) ?? []), [from, to]])

@@ -1,7 +1,7 @@
 /**
- * CLUSTER and its kin: the map of the cluster for clients that go to the right member by
- * themselves. Clients switch to cluster mode if they get one of the maps of Redis, so the port for
- * standalone clients refuses these.
+ * CLUSTER, ASKING, READONLY and READWRITE, for clients that send each key to its member. Clients
+ * switch to cluster mode if CLUSTER SLOTS, SHARDS or NODES succeeds, so the port for standalone
+ * clients refuses these.
  */
 import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'
@@ -15,11 +15,12 @@ const PLAIN: readonly CommandFlag[] = ['loading', 'stale']
 const FAST: readonly CommandFlag[] = ['fast', 'loading', 'stale']
 
 /**
- * Of one GETKEYSINSLOT: a slot may be large by itself (hash tags), and the reply is made in one go.
+ * Limit for CLUSTER GETKEYSINSLOT. Hash tags can put many keys into one slot, and the reply is
+ * built without interruption.
  */
 const MAX_LISTED_KEYS = 10_000
 
-/** The limit of READONLY if the member has no `maxStaleMs`. */
+/** How stale the reads after READONLY may be, if the member has no `maxStaleMs`. */
 const READONLY_STALE_MS = 1000
 
 const HELP = [
@@ -55,7 +56,7 @@ const row = directRows('cluster', (name, flags) =>
   flags === FAST || name === 'MYID' || name === 'COUNTKEYSINSLOT' ? 'O(1)' : 'O(N) with N slots or keys.',
 )
 
-/** The run ID of this member and its evictions, separated by a space. */
+/** Returns the run ID of this member and the number of its evictions, separated by a space. */
 const evictionsHere: MemberPart = (_args, server) => {
   const info = new Map(server.info().flatMap(({ fields }) => fields))
   return `${info.get('run_id')} ${info.get('evicted_keys') ?? 0}`

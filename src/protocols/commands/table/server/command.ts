@@ -30,7 +30,7 @@ const HELP = [
   '    Return the names of commands.',
 ]
 
-/** `rows` returns the whole table, including this command. */
+/** Returns the row of COMMAND. `rows` returns the whole table, including this command. */
 export function commandCommand(rows: () => readonly CommandRow[]): CommandRow {
   return {
     name: 'COMMAND',
@@ -107,7 +107,7 @@ function row(
   }
 }
 
-/** `name` is `get`, or `client|kill` for a subcommand. */
+/** Finds a row by its name, such as `get`, or `client|kill` for a subcommand. */
 function findByName(rows: readonly CommandRow[], name: string): { row: CommandRow; fullName: string } | null {
   const [first, second] = name.toUpperCase().split('|')
   const found = rows.find((candidate) => candidate.name === first)
@@ -152,7 +152,7 @@ function writeInfo(reply: ReplyWriter, each: CommandRow, fullName: string): void
   const categories = categoriesOf(each)
   reply.set(categories.length)
   for (const category of categories) reply.simple(`@${category}`)
-  // No tips for proxies.
+  // The list of command tips, which Redis has for proxies, is empty.
   reply.array(0)
   writeKeySpecs(reply, each)
   const children = subcommandsOf(each)
@@ -160,7 +160,7 @@ function writeInfo(reply: ReplyWriter, each: CommandRow, fullName: string): void
   for (const child of children) writeInfo(reply, child, `${fullName}|${child.name.toLowerCase()}`)
 }
 
-/** Key specifications of Redis 7: `index` and `range`. */
+/** Writes the key specification of Redis 7, with the search types `index` and `range`. */
 function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
   const [first, last, step, use] = each.keys
   if (first === 0) {
@@ -258,7 +258,7 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
   const child = args.count > 3 ? subcommandsOf(found).find((candidate) => args.is(3, candidate.name)) : undefined
   const each = child ?? found
   const count = args.count - 2
-  // The command without the two words before it.
+  // The arguments of the command to inspect, without the leading COMMAND GETKEYS.
   const inner = new Arguments()
   inner.reset(args.buffer)
   for (let i = 2; i < args.count; i++) inner.add(args.start(i), args.end(i))

@@ -185,7 +185,10 @@ function auth(call: Call): void {
   if (logIn(call, args.count === 2 ? DEFAULT_USER : args.text(1), args.bytes(args.count - 1))) reply.ok()
 }
 
-/** Returns whether the client is logged in. If not, the error reply is sent when it may be. */
+/**
+ * Logs the client in, and returns true. For a wrong password, it throws `ReplyError`, or returns
+ * false and sends the error after a delay that slows down guessing.
+ */
 function logIn(call: Call, name: string, password: Buffer): boolean {
   const { session } = call
   const { access } = session.server
@@ -214,7 +217,7 @@ function hello(call: Call): void {
     protocol = version
   }
   let name: string | null = null
-  /** Argument `AUTH`. */
+  /** The index of the option AUTH, or 0 without it. */
   let authAt = 0
   for (let i = 2; i < args.count; ) {
     if (args.is(i, 'AUTH') && i + 2 < args.count) {
@@ -249,7 +252,7 @@ function hello(call: Call): void {
   reply.array(0)
 }
 
-/** Reads a 32-bit integer. Throws `ReplyError` with `text` if the word is none. */
+/** Parses a 32-bit integer. Throws `ReplyError` with `text` if the word is invalid. */
 function readIndex(word: string, text: string): number {
   const value = /^(0|-?[1-9][0-9]{0,9})$/.test(word) ? Number(word) : Number.NaN
   if (!(Math.abs(value) < 2 ** 31)) throw new ReplyError(text)

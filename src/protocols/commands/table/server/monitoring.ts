@@ -214,7 +214,7 @@ function histogram({ args, session, reply }: Call): void {
   }
 }
 
-/** Cumulative, as in Redis. Buckets without calls are left out. */
+/** Writes a cumulative histogram, as Redis does. Buckets without calls are left out. */
 function writeBuckets(reply: ReplyWriter, buckets: readonly number[]): void {
   reply.map(buckets.filter((calls) => calls > 0).length)
   let sum = 0

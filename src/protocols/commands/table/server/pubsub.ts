@@ -300,7 +300,10 @@ function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): 
   if (leaving.length === 0) confirm(reply, session, word, null, countOf(session, kind))
 }
 
-/** The number in a confirmation. Shard channels are counted apart from channels and patterns. */
+/**
+ * Returns the subscription count for a confirmation. As in Redis, shard channels are counted apart
+ * from channels and patterns.
+ */
 function countOf({ shardChannels, subscriptions }: Session, kind: Kind): number {
   return kind === SHARD_CHANNELS ? shardChannels.size : subscriptions - shardChannels.size
 }
@@ -362,7 +365,7 @@ function listChannels(call: Call, kind: ChannelKind): void {
   )
 }
 
-/** A pattern counts once, however many clients and members have it. */
+/** PUBSUB NUMPAT. A pattern counts once, however many clients and members have it. */
 function countPatterns(call: Call): void {
   let count = 0
   replyWithResult<void>(
@@ -393,7 +396,7 @@ function countSubscribers(call: Call, kind: ChannelKind): void {
     (done) =>
       session.server.subscriptions.subscribers({ kind, channels }, membersFor(call), session.barrier.around(done)),
     (reply, counts) => {
-      // An array of pairs in RESP3 too, as in Redis.
+      // The reply is a flat array in RESP3 too, not a map, as in Redis.
       reply.array(channels.length * 2)
       for (const [i, channel] of channels.entries()) {
         reply.bulk(channel)

@@ -108,7 +108,7 @@ function flush(call: Call): void {
   )
 }
 
-/** The arguments from `first` on, before `end`, as views. */
+/** Returns views of the arguments `[first, end)`. */
 function range(args: Arguments, first: number, end: number = args.count): Buffer[] {
   const list: Buffer[] = []
   for (let i = first; i < end; i++) list.push(args.bytes(i))

@@ -19,7 +19,7 @@ import { patternArgument } from '../arguments/name-argument.ts'
 import { containerRow, directRows, helpRow, replyOk, replyWhen, replyWithResult, writeHelp } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
-/** Limit for one CONFIG GET. */
+/** Limit for the number of patterns in one CONFIG GET. */
 const MAX_PATTERNS = 256
 
 /** How long INFO waits for the section Keyspace, unless the client has named it. */
@@ -60,7 +60,7 @@ const row = directRows('server', () => 'O(1)')
 
 const NO_PERSISTENCE = 'ERR this member keeps its data in memory only: see the option dataDir'
 
-/** A command of Redis that has no meaning here. It fails with the reason. */
+/** Returns the row of a Redis command that has no meaning here. It always fails with `reason`. */
 function failing(name: string, arity: number, syntax: string, since: string, reason: string): CommandRow {
   const flags: readonly CommandFlag[] = name === 'SAVE' || name === 'SHUTDOWN' ? [...ADMIN, 'no_multi'] : ADMIN
   return row(name, arity, flags, `Always fails: ${reason}.`, syntax, since, () => {
@@ -165,9 +165,9 @@ function lastSave({ session, reply }: Call): void {
 }
 
 /**
- * The section Keyspace covers the cluster, or the primary slots of this member on the cluster port.
- * Clients use INFO to check their connection. So unless they name this section, it is left out if
- * the other members cannot count in time.
+ * INFO. The section Keyspace covers the cluster, or on the cluster port the primary slots of this
+ * member. Clients use INFO to check their connection. So unless they name this section, it is left
+ * out if the other members cannot count in time.
  */
 function info(call: Call): void {
   const { args, session, cache } = call
@@ -221,7 +221,7 @@ function wait(call: Call): void {
   const written = session.writtenSlots
   const slots = written === null || written.size === 0 ? allSlots() : [...written]
   session.writtenSlots ??= new Set()
-  // A write resets `askedSince`, so at most one of the two is set.
+  // A write resets `askedSince`, so at most one of these two fields is set.
   const since = session.unconfirmedSince ?? session.askedSince
   session.askedSince = since
   session.unconfirmedSince = null
@@ -269,7 +269,7 @@ function configGet(call: Call): void {
       reply.text(settings.get(name))
     }
   }
-  // A member that has just joined may not have the flags yet.
+  // Exchange `notify-keyspace-events` first: a member that has just joined may not have it yet.
   if (found.has(KEYSPACE_EVENTS)) replyWhen(call, (done) => keyspaceEvents.sync.run(done), write)
   else write(call.reply)
 }
@@ -295,7 +295,10 @@ function configSet(call: Call): void {
   replyWithResult(call, setElsewhere, replyOk)
 }
 
-/** Sets all parameters or none, as in Redis 7.0. Only checks `notify-keyspace-events`. */
+/**
+ * Sets all parameters or none, as in Redis 7.0. `notify-keyspace-events` is only validated here,
+ * and `configSet` sets it.
+ */
 function setParameters(args: Arguments, { settings }: RespServerState): string {
   const known = new Set(settings.names())
   for (let i = 2; i < args.count; i += 2) {

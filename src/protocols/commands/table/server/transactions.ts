@@ -112,7 +112,7 @@ function watch(call: Call): void {
   const { session, cache } = call
   if (session.control.inTransaction) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
   if (call.args.count - 1 > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
-  // The session has the keys, so that they are freed as soon as its connection closes.
+  // Keep the pending keys in the session, so that they are freed as soon as its connection closes.
   session.expectWatches(unwatchedKeys(call))
   const before = session.watches.length
   let failed: CacheError | null = null
@@ -130,10 +130,10 @@ function watch(call: Call): void {
     later?.finish()
   }
   const proceed = (): void => {
-    // A local key responds during the call.
+    // A local key calls back during the loop below, which then continues by itself.
     if (isStarting) return
     isStarting = true
-    // After a failure, the other keys would only wait for their own.
+    // Start no further read after a failure: it would only delay the error reply.
     while (failed === null && session.keysToWatch.length > 0 && inFlight < WATCHES_IN_FLIGHT) {
       const operation = new Operation().reset(Op.Get).setKey(session.keysToWatch.pop() as Buffer)
       operation.flags = Flag.NoValue | Flag.NoTouch | Flag.Watch
@@ -153,9 +153,12 @@ function watch(call: Call): void {
   if (inFlight > 0) later = call.later()
 }
 
-/** The last one is the first of the command. Throws `ReplyError` if there are too many. */
+/**
+ * Returns the keys of WATCH that are not watched yet, in reverse order for `pop`. Throws
+ * `ReplyError` if there are too many.
+ */
 function unwatchedKeys({ args, session }: Call): Buffer[] {
-  // By stored key, which includes the database.
+  // Compare stored keys, because they include the database.
   const known = new Set(session.watches.map(({ key }) => key.toString('latin1')))
   const keys: Buffer[] = []
   for (let i = 1; i < args.count; i++) {

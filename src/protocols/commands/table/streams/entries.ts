@@ -14,7 +14,7 @@ import { collectionAction, prepareList, prepareStrings, replyCount, resultsOf } 
 import type { CommandRow, OneOperation } from '../command.ts'
 import { refusable, writeEntries } from './replies.ts'
 
-/** As a limit: none. */
+/** A count or limit that stands for "no limit". */
 export const ALL: number = Number.MAX_SAFE_INTEGER
 const ID_TOO_SMALL = 'ERR The ID specified in XSETID is smaller than'
 /** An approximate trim without LIMIT removes at most this many entries, as in Redis. */
@@ -24,7 +24,7 @@ interface WriteOptions {
   /** The arguments for `StreamCommand.Trim`. */
   readonly trim: readonly (Buffer | number | bigint)[]
   readonly mayCreate: boolean
-  /** For XADD: the ID, and the argument after it. */
+  /** For XADD: the ID of the new entry. `fieldsAt` is the index of the argument after it. */
   readonly id: Buffer | null
   readonly fieldsAt: number
 }
@@ -61,7 +61,7 @@ function writeOptions(args: Arguments, isAdd: boolean): WriteOptions {
   return { trim, mayCreate, id, fieldsAt: i }
 }
 
-/** Counters and times of streams end at 2^53. */
+/** Clamps an integer to ±(2^53 - 1), the range of the counters and times of streams. */
 export function safeInteger(value: number | bigint): number {
   return Math.max(-ALL, Math.min(ALL, Number(value)))
 }

@@ -28,7 +28,7 @@ import {
   writeInteger,
 } from './replies.ts'
 
-/** In place of the time of a command: the primary fills it in. */
+/** A placeholder for the current time in a group command. The primary fills in the time. */
 const NOW = NO_BYTES
 const DEFAULT_CLAIMS = 100
 /** The limit of Redis for COUNT of XAUTOCLAIM. */
@@ -38,7 +38,7 @@ const XGROUP_REFUSALS: Refusals = refusalsOfSubcommand(
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
 )
 
-/** XGROUP CREATE and SETID. */
+/** Prepares XGROUP CREATE or XGROUP SETID, which both set the position of a group. */
 function preparePosition(args: Arguments, operation: Operation): void {
   const isCreate = args.is(1, 'CREATE')
   let mayCreate = 0
@@ -107,7 +107,7 @@ function writeSummary(reply: ReplyWriter, pending: number, results: StringReader
   }
 }
 
-/** Throws the error of Redis unless the argument is an integer. */
+/** Parses an integer argument of XCLAIM or XAUTOCLAIM. `what` names it in the error. */
 function claimInteger(args: Arguments, i: number, what: string): number {
   const error = `ERR Invalid ${what} argument for ${args.text(0).toUpperCase()}`
   return safeInteger(countArgument(args, i, error, Number.NEGATIVE_INFINITY))
@@ -191,7 +191,10 @@ const autoClaim = refusable(
   },
 )
 
-/** A subcommand of XGROUP with a group and perhaps a consumer. */
+/**
+ * Returns `prepare` for a subcommand of XGROUP whose arguments are a group and perhaps a consumer.
+ * `first` is inserted before them.
+ */
 function onNames(code: GroupCommand, first: readonly Buffer[] = []): OneOperation['prepare'] {
   return (args, operation) => void prepareList(args, operation, 2, code, first, 3)
 }

@@ -24,7 +24,7 @@ import { refusable, refusalsOfSubcommand, subcommandSyntaxError, writeEntries, w
 const KEY_AT = 2
 const DEFAULT_COUNT = 10
 
-/** A reply. Objects are maps, and a function writes a part itself. */
+/** A reply as a tree of values. Objects become RESP maps, and a function writes its part itself. */
 type Report = null | number | string | Buffer | Report[] | { readonly [field: string]: Report } | WritePart
 type WritePart = (reply: ReplyWriter) => void
 
@@ -86,7 +86,7 @@ function listing(code: GroupCommand, read: (results: StringReader) => Report): O
   )
 }
 
-/** The limit for the lists of FULL, or `null` without that option. */
+/** Returns the COUNT of XINFO STREAM FULL, which limits each list, or `null` without FULL. */
 function fullCount(args: Arguments): number | bigint | null {
   if (args.count === 3) return null
   if (!args.is(3, 'FULL') || (args.count !== 4 && (args.count !== 6 || !args.is(4, 'COUNT'))))

@@ -27,15 +27,15 @@ import { writeEntries } from './replies.ts'
 interface ReadOptions {
   readonly count: number | bigint
   readonly timeoutMs: number | undefined
-  /** The argument with the group, which the consumer follows. 0 for XREAD. */
+  /** The index of the argument with the group name, followed by the consumer. 0 for XREAD. */
   readonly groupAt: number
   readonly isAcknowledged: boolean
   readonly keysAt: number
-  /** The number of keys. Their IDs follow them. */
+  /** The number of stream keys. One ID for each key follows the keys. */
   readonly streams: number
 }
 
-/** The entries of the key in an argument. */
+/** For each stream with a result: the index of its key argument, and its encoded entries. */
 type Found = [keyAt: number, entries: Buffer][]
 
 function readOptions(args: Arguments): ReadOptions {
@@ -90,14 +90,17 @@ function writeFound(reply: ReplyWriter, args: Arguments, found: Found): void {
   }
 }
 
-/** For `$`, the operation returns the highest ID so far. For `+`, it returns the last entry. */
+/**
+ * Prepares the read that resolves a special ID: the last entry for `+`, otherwise the highest ID so
+ * far, which `$` needs.
+ */
 function prepareLast(args: Arguments, keyAt: number, idAt: number): Operation {
   return args.is(idAt, '+')
     ? prepareStrings(args, new Operation(), keyAt, StreamCommand.ReverseRange, LOWEST_ID, HIGHEST_ID, 1)
     : prepareStrings(args, new Operation(), keyAt, StreamCommand.LastId)
 }
 
-/** The ID after which XREAD reads. `last` has the results of `prepareLast`. */
+/** Returns the ID after which XREAD reads. `last` has the results of `prepareLast`. */
 function startOf(args: Arguments, idAt: number, last: StringReader): Buffer {
   if (args.is(idAt, '$')) return last.bytes()
   if (args.is(idAt, '+')) return (last.hasMore && adjacentId(last.bytes(), -1n)) || LOWEST_ID
@@ -114,7 +117,7 @@ const read: AtomicCommand = {
     const found: Found = []
     let bytes = 0
     for (let i = keysAt; i < keysAt + streams; i++) {
-      // Redis checks the type of a key before its ID.
+      // Read the key before parsing its ID, because Redis reports a wrong type first.
       const first = adjacentId(startOf(args, i + streams, resultsOf(execute(prepareLast(args, i, i + streams)))), 1n)
       const entries = first && runCommand(execute, args, i, StreamCommand.Range, first, HIGHEST_ID, count)
       if (!entries?.hasMore) continue
@@ -143,7 +146,10 @@ const read: AtomicCommand = {
   },
 }
 
-/** Checks the group and the ID of a key. Returns the ID, or `null` for new entries. */
+/**
+ * Checks that the stream has the group, and parses the ID of XREADGROUP. Returns `null` for `>`,
+ * which reads new entries.
+ */
 function checkedStart(args: Arguments, execute: Execute, keyAt: number, options: ReadOptions): Buffer | null {
   const { groupAt, streams } = options
   const idAt = keyAt + streams
@@ -181,7 +187,8 @@ const readGroup: AtomicCommand = {
         leftBytes -= entries.remainingBytes
         found.push([keysAt + i, Buffer.from(entries.rest())])
       } catch (error) {
-        // Delivered entries must reach the client. The failed stream is as it was.
+        // If earlier streams have delivered entries, reply with those instead of the error, so that
+        // they are not lost. The failed stream is unchanged.
         if (leftBytes === MAX_RESULT_BYTES || !(error instanceof CacheError)) throw error
         break
       }

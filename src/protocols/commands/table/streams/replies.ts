@@ -7,7 +7,7 @@ import type { ReplyWriter } from '../../reply-writer.ts'
 import { writeStrings } from '../collections/actions.ts'
 import type { OneOperation } from '../command.ts'
 
-/** The errors of Redis for the refusals of one command. */
+/** Returns the Redis error text for the reason why a stream command was refused. */
 export type Refusals = (refusal: StreamRefusal, args: Arguments) => string
 
 const fields = new StringReader()
@@ -20,7 +20,9 @@ export function writeInteger(reply: ReplyWriter, results: StringReader): void {
   reply.integer(results.integer())
 }
 
-/** Writes an ID with an array of its fields and values, or with null. */
+/**
+ * Writes a stream entry: its ID, and an array of its fields and values, or null if it was deleted.
+ */
 export function writeEntry(reply: ReplyWriter, results: StringReader): void {
   reply.array(2)
   writeId(reply, results)
@@ -34,11 +36,11 @@ export function writeEntries(reply: ReplyWriter, results: StringReader): void {
   while (results.hasMore) writeEntry(reply, results)
 }
 
-/** For the commands with a key and a group in arguments 1 and 2. In latin1. */
+/** The NOGROUP error, in latin1, for commands with a key and a group in arguments 1 and 2. */
 export const noKeyOrGroup: Refusals = (_, args) =>
   `NOGROUP No such key '${args.text(1, 'latin1')}' or consumer group '${args.text(2, 'latin1')}'`
 
-/** For the subcommands with a key and a group in arguments 2 and 3. In latin1. */
+/** Returns the errors, in latin1, for subcommands with a key and a group in arguments 2 and 3. */
 export function refusalsOfSubcommand(noStream: string = NO_SUCH_KEY): Refusals {
   return (refusal, args) => {
     if (refusal === StreamRefusal.NoStream) return noStream
@@ -47,7 +49,7 @@ export function refusalsOfSubcommand(noStream: string = NO_SUCH_KEY): Refusals {
   }
 }
 
-/** A command of one operation, that can end with a `StreamRefusal`. */
+/** Returns the action of a stream command whose one operation can end with a `StreamRefusal`. */
 export function refusable(
   refusals: Refusals,
   prepare: OneOperation['prepare'],

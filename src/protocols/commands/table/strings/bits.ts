@@ -22,7 +22,10 @@ import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads, updates } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 
-/** The longest string of Redis has 512 MiB. `maxValueBytes` is checked later. */
+/**
+ * Bit offsets are below this limit, the 512 MiB of a Redis string. `maxValueBytes` is checked
+ * later.
+ */
 const OFFSET_END = 2 ** 32
 const INVALID_OFFSET = 'ERR bit offset is not an integer or out of range'
 const INVALID_BIT = 'ERR bit is not an integer or out of range'
@@ -34,7 +37,7 @@ const COMMA = 0x2c
 /** Number of bits that are set, for each byte. */
 const BITS_OF = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length)
 
-/** For `#offset`, `width` is the unit. */
+/** Parses a bit offset. If `width` is given, `#n` stands for `n * width`, as in BITFIELD. */
 function offsetArgument(args: Arguments, i: number, width: number = 0): number {
   const isCounted = width > 0 && args.buffer[args.start(i)] === HASH
   const offset =
@@ -129,7 +132,9 @@ function typeArgument(args: Arguments, i: number): { signed: boolean; width: num
   return { signed, width }
 }
 
-/** `text` has a comma after each result. */
+/**
+ * Writes the reply of BITFIELD. `text` has a comma after each result, and an empty result is null.
+ */
 function writeResults(reply: ReplyWriter, text: Buffer): void {
   let count = 0
   for (const byte of text) if (byte === COMMA) count++
@@ -142,7 +147,7 @@ function writeResults(reply: ReplyWriter, text: Buffer): void {
   }
 }
 
-/** A range of bits, without `end`. */
+/** A range of bit positions. `end` is exclusive. */
 interface Range {
   readonly start: number
   readonly end: number
@@ -189,7 +194,10 @@ function replyBitCount(reply: ReplyWriter, outcome: Outcome, args: Arguments): v
   reply.integer(count)
 }
 
-/** Both positions count from the end, in the wrong order. Both could be before the first bit. */
+/**
+ * Whether both positions of BITCOUNT are negative and in the wrong order. The range is then empty,
+ * even if both would be clamped to the first position.
+ */
 function isBackwards(args: Arguments): boolean {
   const [first, last] = [integerArgument(args, 2), integerArgument(args, 3)]
   return first < 0 && last < 0 && first > last
@@ -211,7 +219,7 @@ function replyBitPos(reply: ReplyWriter, outcome: Outcome, args: Arguments): voi
   const value = bytesOf(outcome)
   const { start, end } = rangeOf(args, 3, value.length)
   const position = findBit(value, bit, start, end)
-  // Without an end, the value is followed by zeros.
+  // If no end is given, the value counts as padded with zeros, as in Redis.
   const isOpen = bit === 0 && args.count < 5 && start < end
   reply.integer(position === -1 && isOpen ? end : position)
 }
@@ -228,7 +236,7 @@ function findBit(value: Buffer, bit: number, start: number, end: number): number
 
 const SOURCES_AT = 3
 
-/** A missing key is an empty value, and shorter values are filled with zeros. */
+/** BITOP. A missing key is an empty value, and shorter values are padded with zeros. */
 function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
   const isNot = args.is(1, 'NOT')
   const combine = args.is(1, 'AND') ? and : args.is(1, 'OR') ? or : args.is(1, 'XOR') ? xor : null

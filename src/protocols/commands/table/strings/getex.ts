@@ -13,13 +13,13 @@ import { type ExpiryFormat, expiryFormat, setExpiry } from '../arguments/expiry-
 import { on, replyValue } from '../builders.ts'
 
 const OPTIONS_AT = 2
-/** There is no option. */
+/** Results of `option` that are not positions: GETEX has no option, or it has PERSIST. */
 const NO_OPTION = 0
 const PERSIST = -1
 
 const scratch = new Operation()
 
-/** Throws `ReplyError`. */
+/** Prepares the operation of GETEX. Throws `ReplyError` for invalid options. */
 export function prepareGetex(args: Arguments, operation: Operation): void {
   const amountAt = option(args)
   if (amountAt === NO_OPTION) {

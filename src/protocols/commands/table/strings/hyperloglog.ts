@@ -47,7 +47,7 @@ const add: AtomicCommand['run'] = (args, execute, reply) => {
 }
 
 const count: AtomicCommand['run'] = (args, execute, reply) => {
-  // Only a made-up value has an estimate that is no integer of 64 bits.
+  // Cap the estimate: a crafted value can have one that does not fit a RESP integer.
   reply.integer(Math.min(unionOfKeys(args, execute).estimate(), Number.MAX_SAFE_INTEGER))
 }
 

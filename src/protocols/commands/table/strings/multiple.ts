@@ -59,8 +59,8 @@ function prepareMset(args: Arguments, { maxKeyBytes, maxValueBytes }: Limits): O
 }
 
 /**
- * The operations first require that each key is absent. If one exists, all following operations are
- * skipped.
+ * Prepares MSETNX. The operations first require that each key is absent. If one exists, all
+ * following operations are skipped.
  */
 function prepareMsetnx(args: Arguments): Operation[] {
   const sets = pairs(args, 'msetnx')

@@ -21,7 +21,7 @@ function addOne(amount: Buffer): (args: Arguments, operation: Operation) => void
   return (args, operation) => void on(operation, Op.Increment, args, 1).setValue(amount)
 }
 
-/** Negates the argument: removes its minus sign, or adds one. */
+/** Prepares DECRBY as an increment by the negated argument. */
 function subtract(args: Arguments, operation: Operation): void {
   const amount = integerArgument(args, 2)
   if (amount === MIN_INTEGER) throw new ReplyError('ERR decrement would overflow')
