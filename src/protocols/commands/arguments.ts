@@ -11,7 +11,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 export const MAX_ARGUMENTS = 1024 * 1024
 
 const INITIAL_CAPACITY = 8
-/** Larger arrays are released at the next command. */
+/** If a command has grown `#bounds` beyond this many arguments, the next command shrinks it. */
 const KEPT_CAPACITY = 1024
 
 /** The bit in which upper and lower case of an ASCII letter differ. */
@@ -21,7 +21,10 @@ export class Arguments {
   buffer: Buffer = NO_BYTES
   /** Number of arguments, including the name of the command. */
   count = 0
-  /** Start and end of each argument. One array, because a transaction keeps it for each command. */
+  /**
+   * The start and end offset of each argument. Both share one array to save memory, because a
+   * transaction keeps an `Arguments` for each queued command.
+   */
   #bounds = new Int32Array(2 * INITIAL_CAPACITY)
 
   start(i: number): number {
@@ -84,14 +87,14 @@ export class Arguments {
     return copy
   }
 
-  /** For the parser: starts a command. */
+  /** Removes all arguments. The parser calls this at the start of a command in `buffer`. */
   reset(buffer: Buffer): void {
     this.buffer = buffer
     this.count = 0
     if (this.#bounds.length > 2 * KEPT_CAPACITY) this.#resize(INITIAL_CAPACITY)
   }
 
-  /** For the parser: adds the argument `buffer[start, end)`. Amortised O(1). */
+  /** Appends the argument `buffer[start, end)`. Amortised O(1). */
   add(start: number, end: number): void {
     const i = this.count
     if (2 * i === this.#bounds.length) this.#resize(i * 2)
@@ -100,7 +103,10 @@ export class Arguments {
     this.count = i + 1
   }
 
-  /** For the parser: the bytes moved to another buffer, `distance` bytes closer to its start. */
+  /**
+   * Adjusts the offsets after the parser has copied the command to another buffer, `distance` bytes
+   * closer to the start.
+   */
   rebase(buffer: Buffer, distance: number): void {
     this.buffer = buffer
     if (distance === 0) return
@@ -119,7 +125,7 @@ export function argumentTooLong(bytes: number, maxBytes: number): string {
   return `an argument has ${bytes} bytes, over the limit of ${maxBytes} (maxValueBytes)`
 }
 
-/** Returns arguments with a copy of the words. */
+/** Returns an `Arguments` object that holds a copy of `words`. */
 export function argumentsOf(words: readonly Buffer[]): Arguments {
   const args = new Arguments()
   args.reset(Buffer.concat(words))

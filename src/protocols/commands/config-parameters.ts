@@ -27,13 +27,14 @@ interface Configurable {
   readonly trace: CommandTrace
   readonly tracking: KeyTracking
   readonly events: KeyspaceEvents
-  /** True for the port of cluster clients. */
+  /** True if the parameters are those of the port for Redis Cluster clients. */
   readonly cluster: boolean
 }
 
 /**
- * Returns the parameters of the server, followed by `settings`, those of the rest of the member.
- * `KeyspaceEvents` sets its parameter itself, because that involves the other members.
+ * Returns the CONFIG parameters of the RESP server, followed by `settings`, which belong to the
+ * rest of the member. `notify-keyspace-events` is only read and validated here: `KeyspaceEvents`
+ * sets it, because that involves the other members.
  */
 export function configParameters(
   { limits, trace, tracking, events, cluster }: Configurable,

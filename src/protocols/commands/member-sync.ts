@@ -5,13 +5,16 @@
  */
 import type { Cache } from '../../cache/cache.ts'
 
-/** Calls `done` once, with false if the exchange must be repeated. */
+/** Exchanges the state with one member. Calls `done` once, with false if it must be repeated. */
 type Exchange = (member: string, done: (isComplete: boolean) => void) => void
 
 export class MemberSync {
   readonly #cache: Pick<Cache, 'cluster' | 'topology'>
   readonly #exchange: Exchange
-  /** By process: who waits for its exchange. `null` after a complete one. */
+  /**
+   * The callbacks that wait for the exchange with each member, by its name and generation. `null`
+   * marks an exchange that is complete.
+   */
   #exchanges = new Map<string, (() => void)[] | null>()
 
   constructor(cache: Pick<Cache, 'cluster' | 'topology'>, exchange: Exchange) {
@@ -46,7 +49,7 @@ export class MemberSync {
     ended()
   }
 
-  /** The state has changed, so earlier exchanges do not count, even if they are in progress. */
+  /** Forgets all exchanges, including those in progress. Call this when the state has changed. */
   reset(): void {
     this.#exchanges = new Map()
   }

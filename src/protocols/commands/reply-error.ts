@@ -18,7 +18,7 @@ export const NOT_A_FLOAT = 'ERR value is not a valid float'
 export const NO_SUCH_KEY = 'ERR no such key'
 export const INVALID_CURSOR = 'ERR invalid cursor'
 
-/** `name` in lower case, `client|kill` for a subcommand. */
+/** Returns the arity error. `name` is in lower case, such as `client|kill` for a subcommand. */
 export function wrongNumberOfArguments(name: string): string {
   return `ERR wrong number of arguments for '${name}' command`
 }

@@ -14,12 +14,12 @@ export type Protocol = 2 | 3
 
 /** Counts error replies. */
 export interface ErrorCounter {
-  /** `isOfScript`: a script has returned the text. */
+  /** Counts one error reply. `isOfScript` is true if a script has returned it. */
   countError(text: string, isOfScript: boolean): void
 }
 
 export interface ReplySink {
-  /** Absent or `null` for replies that no client gets. */
+  /** Counts the error replies. Absent or `null` for replies that no client gets. */
   readonly errors?: ErrorCounter | null
   /**
    * Takes `buffer[0, end)`. Returns true if the buffer may be overwritten at once, false if the
@@ -48,7 +48,7 @@ const UNDERSCORE = 0x5f
 
 /** Shorter values are copied byte by byte, which is faster than a call. */
 const COPY_BYTES = 32
-/** Room for a type byte, a sign, 20 digits and CR LF. */
+/** Bytes for a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
 /** No writer has a larger buffer of its own, so a larger one is from the buffer pool. */
 const MAX_COPIED_BYTES = 64 * 1024
@@ -172,13 +172,13 @@ export class ReplyWriter {
     this.#lineEnd()
   }
 
-  /** Null bulk string in RESP2. */
+  /** Writes null: a null bulk string in RESP2. */
   nil(): void {
     if (this.protocol === 3) this.#null()
     else this.#minusOne(DOLLAR)
   }
 
-  /** Null array in RESP2. */
+  /** Writes null: a null array in RESP2. */
   nilArray(): void {
     if (this.protocol === 3) this.#null()
     else this.#minusOne(STAR)
@@ -271,7 +271,7 @@ export class ReplyWriter {
     this.#slab = this.#ownSlab
   }
 
-  /** A type byte and an integer from 0 to 2^31 - 1. */
+  /** Writes a line with a type byte and an integer from 0 to 2^31 - 1. */
   #header(type: number, value: number): void {
     this.#reserve(NUMBER_BYTES)
     const slab = this.#slab
@@ -333,7 +333,7 @@ export function errorOf(reply: Buffer): string | null {
   return reply[0] === DASH ? reply.toString('utf8', 1, Math.min(reply.length - 2, MAX_ERROR_BYTES)) : null
 }
 
-/** The shortest text that stands for this number. */
+/** Formats a double as the shortest text that parses to it, or as `inf`, `-inf` or `nan`. */
 export function doubleText(value: number): string {
   if (Number.isFinite(value)) return Object.is(value, -0) ? '-0' : String(value)
   return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'

@@ -14,7 +14,7 @@ export interface ServerFacts {
   readonly version: string
   readonly runId: string
   readonly port: number
-  /** For connections to the cluster port. */
+  /** True if the client is connected to the port for Redis Cluster clients. */
   readonly cluster: boolean
   /** The cluster time, in ms since 1970. */
   readonly nowMs: number
@@ -26,7 +26,7 @@ export interface ServerFacts {
   readonly tracking: KeyTracking
   readonly blockedClients: number
   readonly waiters: KeyWaiters
-  /** The largest buffers that a client has now. */
+  /** The largest input and output buffers that any client has now. */
   readonly maxInputBytes: number
   readonly maxOutputBytes: number
   readonly scriptBytes: number
@@ -35,9 +35,9 @@ export interface ServerFacts {
   readonly watchedKeys: number
   /** Unread replies and unexecuted input of Redis clients. */
   readonly clientBytes: number
-  /** In the last second. */
+  /** Commands and network bytes per second, measured over the last second. */
   readonly rates: Rates
-  /** Since the last CONFIG RESETSTAT. */
+  /** Calls and durations of the commands since the last CONFIG RESETSTAT. */
   readonly commands: readonly CommandTimes[]
   readonly errors: ErrorStats
   /** Number of scripts that EVALSHA can run. */
@@ -74,7 +74,7 @@ export class RateMeter {
 
 type Counter = 'acceptedTotal' | 'rejectedTotal' | 'bytesInTotal' | 'bytesOutTotal' | 'evictedTotal'
 
-/** The order of Redis. Other sections follow, and INFO adds `Keyspace` at the end. */
+/** The order of the INFO sections in Redis. Other sections follow, and `Keyspace` is the last. */
 const ORDER = [
   'Server',
   'Clients',
@@ -204,7 +204,7 @@ function statsLines(
   })
 }
 
-/** Each percentile is rounded up to a power of two. */
+/** Returns the Latencystats field of a command. Each percentile is rounded up to a power of two. */
 function latencyLine({ name, buckets }: CommandTimes): readonly [string, string] {
   const total = buckets.reduce((sum, calls) => sum + calls, 0)
   const percentiles = [50, 99, 99.9].map((percent) => {

@@ -11,7 +11,7 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../table/permissions.ts'
 
-/** Limit for the arguments of a command without operations on keys. */
+/** Limit for the arguments of commands that `checkArgumentCount` checks. */
 const MAX_DIRECT_ARGUMENTS = 16_384
 
 /**
@@ -55,7 +55,10 @@ function checkPermission(session: Session, command: ResolvedCommand, args: Argum
   throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
 }
 
-/** For a command that does not make one operation for each key. */
+/**
+ * Throws if a command has too many arguments. Commands with one operation for each key, such as
+ * MGET, have other limits.
+ */
 export function checkArgumentCount(args: Arguments): void {
   if (args.count > MAX_DIRECT_ARGUMENTS)
     throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)

@@ -1,7 +1,8 @@
 /**
  * Atomic commands: executes commands together and without interruption, as one atomic request of
- * the cache. For commands whose operations depend on earlier results, and for transactions with
- * such a command or a script. If all keys are in one slot, the commands travel to its primary:
+ * the cache. This is needed for commands whose operations depend on earlier results, such as LMOVE,
+ * and for transactions with such a command or a script. If all keys are in one slot, the commands
+ * travel to its primary:
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x command
@@ -29,21 +30,27 @@ import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../
 import { CommandReply } from './command-reply.ts'
 import { isLong, LongCommand } from './long-command.ts'
 
-/** The first byte of a request. Scripts have 0 or 1. */
+/** The first byte of a request with commands. A request with a single script begins with 0 or 1. */
 export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
 const FAILED = 2
-/** Each command has this much of the limit for all replies, which is enough for an error. */
+/**
+ * Bytes of the limit for all replies that are reserved for each command, so that its error reply
+ * always fits.
+ */
 const SHORT_REPLY_BYTES = 256
-/** A script begins only if this much is left. It cannot return more of what it has popped. */
+/**
+ * A script starts only if this many bytes of the limit for all replies are left. Its memory limit
+ * keeps it from returning more popped items than that, so none are lost.
+ */
 const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
-/** A command on keys. */
+/** A command on keys that is executed as part of an atomic unit. */
 export interface UnitCommand {
   readonly command: ResolvedCommand
   readonly args: Arguments
   readonly database: number
-  /** For EVAL. */
+  /** The script to run, if the command is EVAL or one of its variants. */
   readonly script?: PreparedScript
 }
 
@@ -52,14 +59,22 @@ export interface AtomicCall {
   readonly protocol: Protocol
   readonly commands: readonly UnitCommand[]
   readonly watches: readonly Watch[]
-  /** A stored key that stands for all keys, because they are at one primary without locks. */
+  /**
+   * If set, this stored key routes the request in place of the keys of the commands. All keys must
+   * have the same primary, because their slots are not locked.
+   */
   readonly route?: Buffer
 }
 
-/** Runs the result of `PreparedScript.encode`, and returns its reply. */
+/**
+ * Runs a script that another member has encoded with `PreparedScript.encode`. Returns its reply.
+ */
 export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
 
-/** `command` is missing in a request of another member, because this one may not know it. */
+/**
+ * One command of a request. `command` is missing if another member sent the request: the name is
+ * then resolved at execution, because this member may not know the command.
+ */
 interface Step extends Pick<UnitCommand, 'args' | 'database'> {
   readonly command?: ResolvedCommand
   readonly script?: Pick<PreparedScript, 'run'>
@@ -71,10 +86,13 @@ interface Request {
   readonly watches: readonly Watch[]
 }
 
-/** One reply for each command, or the first byte of a result without replies. */
+/** One reply for each command, or a status code if there are no replies. */
 type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
 
-/** `replies` has one reply for each command. It is `null` if a watched key has changed. */
+/**
+ * The callback of an atomic call. It gets one reply for each command, or `null` if a watched key
+ * has changed.
+ */
 export type AtomicDone = Done<readonly Buffer[] | null>
 
 export class AtomicCommands {
@@ -114,7 +132,7 @@ export class AtomicCommands {
         const unit = { execute, database: session.database, spansSlots, effects }
         effects.length = 0
         result = this.#guarded(() => this.#execute(call, cache, unit))
-        // The replies may have to wait for a replica.
+        // Count the replies as client memory, because they may have to wait for a replica.
         const bytes = typeof result === 'number' ? 0 : bytesOf(result)
         if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
       },
@@ -141,7 +159,10 @@ export class AtomicCommands {
     return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
-  /** The fault barrier within the cache, which may have locked slots and has no client here. */
+  /**
+   * Turns an exception into the result `FAILED`. It must not reach the cache, which may have locked
+   * slots, and the client may be at another member.
+   */
   #guarded(execute: () => Result): Result {
     try {
       return execute()
@@ -161,7 +182,7 @@ export class AtomicCommands {
       let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
-        // Commands also read what they do not return.
+        // Limit only the results of writes: a command may read more than it returns.
         if (operationRow(operation.code)?.writes)
           operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
         const outcome = unit.execute(operation)
@@ -189,7 +210,10 @@ export class AtomicCommands {
   }
 }
 
-/** `error` is that of the atomic request. Nothing happens if it has certainly written nothing. */
+/**
+ * Runs the side effects that scripts have deferred, such as PUBLISH, unless `error` shows that
+ * their atomic request has certainly written nothing.
+ */
 export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
   if (error?.row.touched !== 'no') for (const { run } of effects) run()
 }
@@ -202,7 +226,7 @@ function mayWrite({ command, script }: UnitCommand): boolean {
   return script === undefined ? command.writes : !script.readOnly
 }
 
-/** Copies of the client's keys. */
+/** Returns copies of the key arguments of a command, without a database prefix. */
 function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
   const keys: Buffer[] = []
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
@@ -210,8 +234,9 @@ function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffe
 }
 
 /**
- * Also the target of MOVE or COPY in another database, which must be locked like the others. A
- * script without keys gets one that leads to the slot of its database.
+ * Returns the keys that a command needs locked, with their database prefix. They include the target
+ * of MOVE or COPY in another database. A script without keys gets an empty key, which routes it to
+ * the slot of its database.
  */
 export function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
@@ -223,7 +248,7 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
     action.prepare(one.args, operation)
     if (operation.targetDatabase !== null) keys.push(storedKey(operation.targetDatabase, operation.valueBytes()))
   } catch (error) {
-    // The command fails again when it is executed.
+    // Ignore invalid arguments here: the command reports them when it is executed.
     if (!(error instanceof ReplyError)) throw error
   }
   return keys
@@ -272,7 +297,7 @@ export function executeCommand(
     for (let i = 0, bytes = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
-      // Only reads return values.
+      // Failing here loses no write, because only reading commands return this much.
       bytes += outcomeBytes(outcome)
       if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
       outcomes[i] = outcome
@@ -282,7 +307,7 @@ export function executeCommand(
   }
 }
 
-/** A read of a watched key must return what it did at the time of WATCH. */
+/** Returns an operation that checks that a watched key still has the version that WATCH saw. */
 export function requirement({ key, ms, counter, writer }: Watch): Operation {
   const operation = new Operation().reset(Op.Require).setKey(key).setVersion(ms, counter, writer)
   operation.isStored = true

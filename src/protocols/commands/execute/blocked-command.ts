@@ -1,6 +1,6 @@
 /**
- * Blocked command: an atomic command that is executed again after changes of its keys, until its
- * reply is not null, its time is over, or it is ended.
+ * Blocked command: a command such as BLPOP that waits for data. It is attempted again after each
+ * change of its keys, until its reply is not null, it times out, or it is ended.
  */
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Timer } from '../../../lib/clock.ts'
@@ -14,9 +14,12 @@ import { keyAfter } from '../table/key-positions.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
-/** Between two attempts while a slot cannot be locked. */
+/** Delay before the next attempt if a slot could not be locked. */
 const RETRY_MS = 100
-/** With more keys, one transaction needs fewer round trips than a request for each key. */
+/**
+ * A command with more keys is not split by key: one transaction then needs fewer round trips than a
+ * request for each key.
+ */
 const MAX_PARTS = 64
 const WRONG_TYPE = Buffer.from('-WRONGTYPE')
 
@@ -26,8 +29,8 @@ export interface BlockedCommandContext {
 }
 
 /**
- * How a wait ends that has found nothing: as after its timeout, with the error of CLIENT UNBLOCK,
- * or without a reply, because the connection closes.
+ * Why a wait ends without data. `timeout` replies null, `error` replies with the error of CLIENT
+ * UNBLOCK, and `closed` sends no reply, because the connection closes.
  */
 export type WaitEnd = 'timeout' | 'error' | 'closed'
 
@@ -37,10 +40,13 @@ export class BlockedCommand {
   readonly #timer: Timer | null
   readonly #done: AtomicDone
   #ended = false
-  /** The command is being executed, and may take an item. */
+  /** True while an attempt is in progress, which may pop an item. */
   isAttempting = false
 
-  /** `timeoutMs`: 0 for no limit. `done` is called once, never during this call. */
+  /**
+   * Starts the command. A `timeoutMs` of 0 waits without limit. `done` is called once, and never
+   * during this call.
+   */
   constructor(call: AtomicCall, timeoutMs: number, { atomic, waiters }: BlockedCommandContext, done: AtomicDone) {
     const { session, protocol, commands } = call
     const [{ command, args }] = commands as [AtomicCall['commands'][0]]
@@ -49,7 +55,8 @@ export class BlockedCommand {
     const group = command.action.kind === 'atomic' ? command.action.group?.(args) : undefined
     // A command that moves elements waits only for its source, and can fail because of its target.
     const moves = command.row.keys === MOVED_KEYS
-    // A group is gone with its stream.
+    // If a key gets another type, a blocked command keeps waiting. XREADGROUP fails instead,
+    // because its consumer group was deleted with the stream.
     const waitsForType = !moves && group === undefined
     const pinned = pin(call)
     let isFirst = true
@@ -63,7 +70,7 @@ export class BlockedCommand {
           resolve('done')
           this.#done(...result)
         }
-        // The attempt must end, because the other clients of its keys wait for it.
+        // Reject the attempt after an exception, because other clients of its keys wait for it.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
           session.control.room?.release()
@@ -89,7 +96,8 @@ export class BlockedCommand {
             return
           }
           parts = partsOf(fixed, keys)
-          // Readers wait for different entries, so one that finds nothing says nothing of others.
+          // If a pop finds nothing, the other waiting clients would not either. Readers such as
+          // XREAD wait for different entries, so each of them needs its own attempt.
           tryNext(command.writes ? 'nothing' : 'unfit')
         }
         pinned.then(begin).catch(reject)
@@ -99,7 +107,7 @@ export class BlockedCommand {
       })
     this.#protocol = protocol
     this.#done = session.barrier.around(done)
-    // The time can be over before the command has had its turn.
+    // The timeout can expire before the first attempt. The command is then attempted once.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
     this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
     this.#stop = waiters.wait({
@@ -115,7 +123,7 @@ export class BlockedCommand {
     })
   }
 
-  /** Ends the command. An attempt in progress still gets its reply, as it may take an item. */
+  /** Ends the wait. An attempt in progress still gets its reply, because it may pop an item. */
   end(how: WaitEnd, succeedsAtLast?: () => Promise<boolean>): void {
     if (this.#ended) return
     this.#ended = true
@@ -128,7 +136,10 @@ export class BlockedCommand {
   }
 }
 
-/** Begins at once, so that the command misses no change while it waits for its first attempt. */
+/**
+ * Resolves arguments that refer to the present, such as `$` of XREAD. This starts at once, so that
+ * the command misses no change while it waits for its first attempt.
+ */
 function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
   const { action } = command

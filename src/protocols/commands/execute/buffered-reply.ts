@@ -4,7 +4,7 @@
  */
 import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from '../reply-writer.ts'
 
-/** Most replies are shorter. */
+/** Size of the reply buffer. Most replies are shorter. */
 const SLAB_BYTES = 512
 
 export class BufferedReply implements ReplySink {
@@ -19,7 +19,7 @@ export class BufferedReply implements ReplySink {
     this.#slabBytes = slabBytes
   }
 
-  /** Starts a reply. */
+  /** Starts a reply in the given protocol version. */
   open(protocol: Protocol): this {
     this.reply.protocol = protocol
     return this
@@ -40,7 +40,7 @@ export class BufferedReply implements ReplySink {
     return false
   }
 
-  /** Moves the reply to `target`. */
+  /** Appends the buffered reply to `target`, and empties this buffer. */
   moveTo(target: ReplyWriter): void {
     for (const { buffer, end } of this.#chunks) target.adopt(buffer, end)
     this.#chunks.length = 0

@@ -2,9 +2,9 @@
  * Command batch: consecutive commands of one client that are parsed, looked up and executed
  * together. See `batch-parser.ts`.
  *
- * Besides plain GET and SET, it takes all commands that consist of one operation, have the flag
- * `fast`, and do not read their arguments for the reply. So no command takes long, and the time
- * slice can be checked after the batch.
+ * Besides plain GET and SET, a batch takes all commands that consist of one operation, have the
+ * flag `fast`, and do not read their arguments for the reply. So no command takes long, and the
+ * time slice can be checked after the batch.
  */
 import type { User } from '../../../access/index.ts'
 import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../../cache/operation.ts'
@@ -30,10 +30,13 @@ export class CommandBatch extends OperationBatch implements OperationParser {
   readonly #limits: BatchLimits
   readonly #getCommand: ResolvedCommand
   readonly #setCommand: ResolvedCommand
-  /** By request, for operations. */
+  /** The command of each request that is not a plain GET or SET, by its index in the batch. */
   readonly #commands: ResolvedCommand[]
   readonly #args = new Arguments()
-  /** The user, if the commands need a check. */
+  /**
+   * The user whose permissions must be checked for each command. `null` if the user may execute
+   * all.
+   */
   #limitedUser: User | null = null
 
   constructor(table: CommandTable, limits: BatchLimits) {
@@ -61,7 +64,7 @@ export class CommandBatch extends OperationBatch implements OperationParser {
     return at === NO_VALUE ? this.#getCommand : this.#setCommand
   }
 
-  /** Takes operation `i` out of the batch, in exchange for another object. */
+  /** Takes operation `i` out of the batch. The batch reuses `operation` in its place. */
   exchange(i: number, operation: Operation): Operation {
     const taken = this.operations[i] as Operation
     this.operations[i] = operation
@@ -92,8 +95,9 @@ export class CommandBatch extends OperationBatch implements OperationParser {
   }
 
   /**
-   * Returns the offset behind the command, or -1 as soon as its name shows that it does not belong
-   * in a batch. Sets the command of request `i`, and uses its positions.
+   * Parses a command into `#args`, and stores it as the command of request `i`. Returns the offset
+   * after it, or -1 if it is incomplete or does not belong in a batch. Overwrites `keyStart[i]` and
+   * `keyEnd[i]`.
    */
   #parseCommand(from: number, to: number, i: number): number {
     const { buffer, keyStart, keyEnd } = this

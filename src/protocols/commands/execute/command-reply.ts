@@ -1,4 +1,7 @@
-/** CommandReply: collects the replies of commands that have no client of their own. */
+/**
+ * CommandReply: collects the reply of a command in memory, for scripts and atomic units, which do
+ * not write to a connection.
+ */
 import { type Protocol, type ReplySink, ReplyWriter } from '../reply-writer.ts'
 
 const SLAB_BYTES = 16 * 1024
@@ -23,7 +26,7 @@ export class CommandReply implements ReplySink {
     return true
   }
 
-  /** Removes the reply and returns it. It stays valid. */
+  /** Removes the reply and returns it in a buffer that later commands do not overwrite. */
   toOwnBuffer(): Buffer {
     return this.#chunks.length === 0 ? Buffer.from(this.toBuffer()) : this.toBuffer()
   }

@@ -10,10 +10,13 @@ import type { Clock } from '../../../lib/clock.ts'
 import type { CommandTimes } from '../session/session.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 
-/** `times` calls of a command took `seconds` each. */
+/** Reports to the metrics that `times` calls of a command took `seconds` each. */
 export type ObserveRespCommand = (command: string, seconds: number, times: number) => void
 
-/** The last bucket has all calls that took more than half an hour. */
+/**
+ * Number of histogram buckets. Bucket `i` counts calls of up to 2^i microseconds, and the last one
+ * also all longer calls.
+ */
 const BUCKETS = 32
 
 export class CommandStats {
@@ -21,19 +24,22 @@ export class CommandStats {
   readonly #observe: ObserveRespCommand
   readonly #commands: readonly ResolvedCommand[]
   readonly #calls: Float64Array
-  /** `#calls` at the last `reset`. */
+  /** A copy of `#calls` at the last `reset`. */
   #callsBefore: Float64Array
   readonly #seconds: Float64Array
-  /** By command, then by duration. */
+  /** The duration histograms: `BUCKETS` counters for each command ID. */
   readonly #buckets: Float64Array
-  /** Calls since `begin`, by command. */
+  /** Number of calls since `begin`, by command ID. */
   readonly #pendingCalls: Uint32Array
   readonly #pendingIds: number[] = []
   #pendingTotal = 0
   #measuring = false
   /** Time of the last `begin`, by `Clock.now`. */
   startedMs = 0
-  /** Deferred calls that were not reported yet. They share one command, one start and one end. */
+  /**
+   * Number of calls that `countLate` has collected and not reported yet. They all have the same
+   * command, start time and end time.
+   */
   #deferredCalls = 0
   #deferredId = 0
   #deferredStartedMs = 0
@@ -121,7 +127,7 @@ export class CommandStats {
     this.#buckets[bucket] = (this.#buckets[bucket] as number) + times
   }
 
-  /** Starts `times` from zero. `calls` is not affected. */
+  /** Resets the statistics that `times` returns. The totals of `calls` are not affected. */
   reset(): void {
     this.#callsBefore = this.#calls.slice()
     this.#seconds.fill(0)

@@ -1,4 +1,4 @@
-/** Runs commands that have no operations on keys. */
+/** Runs direct commands: those that have no operations on keys, such as PING or PUBLISH. */
 import type { Action, Call, DeferredReply, SessionCommand } from '../table/command.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 
@@ -16,7 +16,10 @@ export function runDirect({ action }: ResolvedCommand, call: Omit<Call, 'later'>
   return !deferred
 }
 
-/** A container has an action only for its bare name. */
+/**
+ * Returns the function that runs a direct command. For a container such as COMMAND, this is the
+ * function for a call without a subcommand.
+ */
 export function runOf(action: Action): SessionCommand['run'] {
   const run = action.kind === 'direct' ? action.run : action.kind === 'container' ? action.bare : undefined
   if (run === undefined) throw new Error(`a command of kind ${action.kind} has nothing to run`)

@@ -48,9 +48,9 @@ import { type Queued, TransactionExecutor } from './transaction.ts'
 
 export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
-  /** Shared by all connections: it is filled and executed within one call. */
+  /** All connections share this batch, because it is filled and executed within one call. */
   readonly batch: CommandBatch
-  /** Shared in the same way. */
+  /** The batch for MGET and MSET. All connections share it, as they do `batch`. */
   readonly keyBatch: KeyBatch
   /**
    * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
@@ -62,13 +62,13 @@ export interface DispatcherContext extends PipelineContext {
   /** A transaction executes no further command when its replies have this size. */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands
-  /** For commands that wait for changes of their keys. */
+  /** The queues of blocked commands, such as BLPOP, that wait for changes of their keys. */
   readonly waiters: KeyWaiters
   /** Redirects cluster clients; `null` for standalone clients. */
   readonly redirects: ClusterRedirects | null
 }
 
-/** The time slice is checked after a reply of this length. */
+/** A batch stops after a reply of this many bytes, so that the connection checks its time slice. */
 const LONG_BYTES = 4096
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
@@ -82,28 +82,31 @@ export class Dispatcher {
   readonly #trace: CommandTrace
   readonly #pipeline: Pipeline
   readonly #redirects: ClusterRedirects | null
-  /** The reply of a command that has not finished, other than a single operation. */
+  /** The pending reply of the command in progress. Single operations use the pipeline instead. */
   #deferred: DeferredReply | null = null
-  /** Bytes of its arguments. */
+  /** Bytes of the arguments that the deferred command keeps in memory. */
   #deferredBytes = 0
   /** The command in progress, for the trace. `null` for a single operation. */
   #command: ResolvedCommand | null = null
   #commandArgs = NO_ARGUMENTS
-  /** What the client may keep of its reply. */
+  /** The keys that the command in progress reads, if the client tracks them (CLIENT TRACKING). */
   #read: TrackedRead | null = null
   /**
-   * Commands need no further checks: the client is logged in, is not in MULTI, is no RESP2
-   * subscriber, wants replies, and did not send ASKING.
+   * True if single operations may skip the admission checks: the client is logged in, is not in
+   * MULTI, is no RESP2 subscriber, wants replies, and did not send ASKING or CLIENT CACHING.
    */
   #unrestricted = false
   /** The user at the last `refresh`. */
   #user: User | null = null
-  /** The user, if single operations need a check. */
+  /**
+   * The user whose permissions must be checked for each single operation. `null` if the user may
+   * execute all.
+   */
   #limitedUser: User | null = null
   /** A command that waits for a change of its keys. */
   #blocked: BlockedCommand | null = null
   #unblockedMs = Number.NEGATIVE_INFINITY
-  /** `null` outside MULTI. */
+  /** The commands that were queued since MULTI. `null` outside a transaction. */
   #queue: MultiQueue | null = null
   #lastWasCheap = false
   #closed = false
@@ -120,37 +123,42 @@ export class Dispatcher {
     this.refresh()
   }
 
-  /** The selected database. */
+  /** The cache of the database that the client has selected. */
   get #cache(): Cache {
     return this.#session.cache
   }
 
-  /** No command is in progress. */
+  /** True if no command is in progress. */
   get idle(): boolean {
     return this.#pipeline.idle && this.#deferred === null
   }
 
-  /** The last command was a single operation that is cheap. */
+  /**
+   * True if the last command was a cheap single operation, so the connection need not read the
+   * clock to check its time slice.
+   */
   get plain(): boolean {
     return this.#lastWasCheap
   }
 
-  /** The command in progress blocks on purpose. */
+  /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
   get blocked(): boolean {
     return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
   }
 
-  /** The client waits for a change of keys. */
+  /** True while a blocked command waits for a change of its keys. */
   get waitsForKeys(): boolean {
     return this.#blocked !== null
   }
 
-  /** Whether a blocking command may be taking an item, or may have taken one since `sinceMs`. */
+  /**
+   * Whether a blocking command may be popping an item now, or may have popped one since `sinceMs`.
+   */
   mayHaveTaken(sinceMs: number): boolean {
     return this.#blocked?.isAttempting ?? this.#unblockedMs >= sinceMs
   }
 
-  /** Ends this wait. Returns false if there is none. */
+  /** Ends the wait of a blocked command. Returns false if the client is not waiting for keys. */
   unblock(how: WaitEnd): boolean {
     this.#blocked?.end(how)
     return this.#blocked !== null
@@ -169,7 +177,7 @@ export class Dispatcher {
     return (this.#queue?.bytes ?? 0) + (this.#deferred === null ? 0 : this.#deferredBytes)
   }
 
-  /** Releases the input that was executed last. */
+  /** Drops the references to the input of the last command, so that its buffer can be freed. */
   release(): void {
     this.#pipeline.release()
   }
@@ -206,7 +214,7 @@ export class Dispatcher {
       return true
     }
     this.#lastWasCheap = false
-    // The command may keep its arguments.
+    // Take over the input bytes, because the command may use its arguments after this call.
     this.#output.source.own()
     return this.idle && this.#executeChecked(command, args)
   }
@@ -234,7 +242,7 @@ export class Dispatcher {
     return (
       this.#unrestricted &&
       this.#deferred === null &&
-      // Keys of other databases are stored with a prefix.
+      // Batches use keys as they arrive, but keys of other databases are stored with a prefix.
       database === 0 &&
       server.pause === null &&
       !this.#trace.every &&
@@ -246,9 +254,10 @@ export class Dispatcher {
   }
 
   /**
-   * Executes the commands at the start of the input that belong in one batch, as far as their keys
-   * are on this member, and starts those that follow. Returns the end of the last one in the input,
-   * or -1 if the caller has to parse the next command on its own.
+   * Executes a batch of commands from the start of the input. Leading commands on keys of this
+   * member are executed together, and the rest are started in the pipeline. Returns the input
+   * offset after the last started command, or -1 if the caller must parse the next command on its
+   * own.
    */
   executeBatch(source: Parser): number {
     if (!this.#takesBatches) return -1
@@ -293,8 +302,9 @@ export class Dispatcher {
   }
 
   /**
-   * Starts the commands from `i` on. Stops after a reply that came at once, if the next keys can be
-   * looked up as a batch or the reply was long. Returns the index of the next command.
+   * Starts the commands of the batch from index `i` on, one by one. Stops early if the pipeline is
+   * idle again, so that the rest can be a local batch, or after a long reply. Returns the index of
+   * the first command that was not started.
    */
   #startBatch(batch: CommandBatch, i: number): number {
     const pipeline = this.#pipeline
@@ -386,8 +396,8 @@ export class Dispatcher {
         this.#writerFor(silent).simple('QUEUED')
       }
     } catch (error) {
-      // A command that cannot be queued aborts the transaction. A command that fails in EXEC does
-      // not.
+      // A command that is refused after MULTI aborts the transaction. A command that fails while it
+      // is executed does not.
       if (!admitted) this.#queue?.abort()
       const isRefusedExec = !admitted && found?.row.name === 'EXEC'
       if (isRefusedExec) this.discard()
@@ -445,7 +455,7 @@ export class Dispatcher {
       for (const queued of this.#queue.commands) this.#trace.started(session, queued.command, queued.args)
     }
     this.#trace.started(session, command, args)
-    // The pipeline reports single operations.
+    // Single operations are timed and tracked by the pipeline.
     if (command.action.kind !== 'one') {
       this.#command = command
       this.#commandArgs = args
@@ -460,7 +470,10 @@ export class Dispatcher {
     }
   }
 
-  /** The reply was written. */
+  /**
+   * Finishes the current command after its reply was written: releases its reply memory, ends its
+   * tracked read, and reports the command if it was slow.
+   */
   #replied(): void {
     this.#output.replied(this.#output.room)
     if (this.#read !== null) this.#session.tracking?.end(this.#read)
@@ -499,7 +512,7 @@ export class Dispatcher {
     }
   }
 
-  /** Executes the first keys of a command in batches, and the remaining ones as operations. */
+  /** Executes MGET or MSET: the first keys in batches, and the remaining ones as operations. */
   #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
     const { keyBatch, maxManyBytes } = this.#context
     const writes = access === 'set'
@@ -510,7 +523,7 @@ export class Dispatcher {
     else if (executed === 0 || isSharded(this.#cache.database))
       this.#manyAndReply(action, writes, args, false, executed)
     else {
-      // All keys must be read at one moment.
+      // An unsharded database reads all keys atomically, so drop the batched values and restart.
       keyBatch.takeValues()
       this.#manyAndReply(action, writes, args, false, 0)
     }
@@ -527,7 +540,7 @@ export class Dispatcher {
     if (!finished) later = this.#later(silent, args)
   }
 
-  /** Executes the parts of a long command one after the other. */
+  /** Executes a command with very many keys in parts, one after the other (`long-command.ts`). */
   #long(command: ResolvedCommand, action: ManyOperations, args: Arguments, silent: boolean): void {
     const session = this.#session
     const { protocol, database } = session
@@ -571,8 +584,9 @@ export class Dispatcher {
   }
 
   /**
-   * Executes a command of several operations: as one transaction, as units if it writes, or else
-   * in parallel. The key batch has just read the first `executed` keys.
+   * Executes a command of several operations. It is one transaction if it is atomic or its database
+   * is unsharded. Otherwise writes are atomic units and reads run in parallel. The first `executed`
+   * keys are skipped, because the key batch has just read them.
    */
   #many(
     action: ManyOperations,
@@ -615,7 +629,10 @@ export class Dispatcher {
     else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)
   }
 
-  /** With `timeoutMs`, the command blocks the client while its reply is null. */
+  /**
+   * Executes an atomic command such as LMOVE. If `timeoutMs` is set, the command is a blocking one,
+   * and the client waits while the reply is null.
+   */
   #executeAtomically(command: ResolvedCommand, timeoutMs: number | undefined, args: Arguments, silent: boolean): void {
     const { reply, finish } = this.#later(silent, args)
     const session = this.#session
@@ -645,8 +662,8 @@ export class Dispatcher {
   }
 
   /**
-   * Executes a queued command that has no operations. Its reply belongs between the neighbouring
-   * ones.
+   * Executes a queued command that has no operations on keys, such as PUBLISH. `reply` is its place
+   * in the reply of EXEC.
    */
   #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
     const { command, args } = queued
@@ -660,8 +677,8 @@ export class Dispatcher {
   }
 
   /**
-   * Defers the reply. No other command is executed before `finish`. The parser gets new arguments,
-   * so that those of this command stay valid.
+   * Defers the reply of the current command. No other command is executed before `finish`. The
+   * parser gets a new `Arguments` object, so that the arguments of this command stay valid.
    */
   #later(silent: boolean, args: Arguments): DeferredReply {
     const collector = new BufferedReply(this.#session).open(this.#session.protocol)
@@ -669,7 +686,7 @@ export class Dispatcher {
       args,
       reply: silent ? this.#context.nowhere : collector.reply,
       finish: () => {
-        // A command that failed after `later` already has its reply.
+        // Ignore the call if the connection is closed, or the command has already replied.
         if (this.#closed || this.#deferred !== later) return
         this.#deferred = null
         collector.moveTo(this.#output.reply())

@@ -18,10 +18,10 @@ import type { TrackedRead } from '../session/tracked-client.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
-/** For commands whose reply does not depend on the arguments. */
+/** Empty arguments, passed to commands whose reply does not depend on their arguments. */
 export const NO_ARGUMENTS = new Arguments()
 
-/** More idle requests are released after a burst. Each takes one or two KiB. */
+/** The pool keeps at most this many idle requests after a burst. Each takes one or two KiB. */
 const MAX_IDLE_REQUESTS = 2048
 
 type RequestState = 'idle' | 'running' | 'late' | 'finished'
@@ -42,13 +42,13 @@ export class InFlightRequest {
   silent = false
   slot = 0
   startedMs = 0
-  /** From its owner, while it is running or in the list. */
+  /** The client memory that is reserved for the reply. Set until the reply is written. */
   room: Room | null = null
-  /** A reply that waits for earlier ones. */
+  /** Holds the reply while earlier replies of the client are missing. */
   readonly held: BufferedReply
   isHeld = false
   next: InFlightRequest | null = null
-  /** The client may keep the reply, which was not written yet. */
+  /** The keys that the command reads, if the client tracks them. Set until the reply is written. */
   read: TrackedRead | null = null
   readonly timing: Timing
   readonly #key = Buffer.alloc(PREFIX_BYTES + MAX_LOGGED_BYTES)
@@ -60,7 +60,7 @@ export class InFlightRequest {
     this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
   }
 
-  /** The start of the client's key at the last `keepKey`. */
+  /** The first bytes of the key that `keepKey` has copied, without the database prefix. */
   get key(): Buffer {
     return clientKey(this.#key.subarray(0, this.#keyBytes))
   }
@@ -96,7 +96,7 @@ export class InFlightRequestPool {
     return request
   }
 
-  /** Returns a request whose operation has finished. */
+  /** Puts a request back into the pool. Its operation must have finished. */
   giveBack(request: InFlightRequest): void {
     request.owner = null
     request.state = 'idle'

@@ -18,14 +18,14 @@ import type { PlainAccess } from '../table/command.ts'
 import { entryBytes } from '../table/outcome-reply.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
-/** No further batch of MGET starts after this many bytes, and a longer MSET is no batch. */
+/** MGET starts no further batch once it has read this many bytes. A longer MSET is not batched. */
 const MAX_BYTES = 128 * 1024
 const SLAB_BYTES = 16 * 1024
 
 export class KeyBatch implements BatchResponses {
   /** The encoded values that `execute` has read. The caller must move them to another writer. */
   readonly values: BufferedReply = new BufferedReply(null, SLAB_BYTES)
-  /** What these values count against the limit for a reply. */
+  /** Bytes that `values` counts against the size limit of a reply. */
   heldBytes = 0
   readonly #batch = new OperationBatch(MAX_BATCH_CAPACITY)
 
@@ -33,7 +33,9 @@ export class KeyBatch implements BatchResponses {
     this.#batch.anyType = true
   }
 
-  /** Returns the number of executed keys, from the first one on. */
+  /**
+   * Executes as many leading keys of MGET or MSET as possible at once, and returns their number.
+   */
   execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol, maxStaleMs: number): number {
     this.heldBytes = 0
     const step = access === 'set' ? 2 : 1

@@ -3,8 +3,8 @@
  * memory than its key, so such a command is divided into parts. Only one part has operations at a
  * time, and the replies of the parts are joined.
  *
- * The command stays as atomic as a short one. A unit runs all its parts without a pause (see
- * `executeCommand`), and the keys of one slot are never divided among units.
+ * The command stays as atomic as a short one. An atomic unit executes all its parts without a pause
+ * (see `executeCommand`), and the keys of one slot are always in the same unit.
  */
 import type { Limits } from '../../../cache/cache.ts'
 import { slotIn } from '../../../model/slot.ts'
@@ -13,14 +13,17 @@ import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 
-/** Higher: more memory for a command. Lower: more round trips. */
+/** Number of keys in one part. Higher: more memory for a command. Lower: more round trips. */
 export const PART_KEYS = 4096
 
 const COLON = 0x3a
 const STAR = 0x2a
 const DASH = 0x2d
 
-/** Whether a command is executed in parts. One that is a transaction cannot be divided. */
+/**
+ * Whether a command has so many keys that it is executed in parts. A command that is one
+ * transaction, such as MSETNX, cannot be divided.
+ */
 export function isLong({ action, row }: ResolvedCommand, args: Arguments): boolean {
   return action.kind === 'many' && !action.atomic && args.count - 1 > PART_KEYS * row.keys[2]
 }
@@ -30,12 +33,12 @@ export class LongCommand {
   readonly #args: Arguments
   /** The number of arguments for each key. */
   readonly #step: number
-  /** What the replies so far add up to. */
+  /** The sum of the integer replies of the parts so far. */
   #sum = 0
   readonly #replies: Buffer[] = []
   replyBytes = 0
 
-  /** Throws `ReplyError` for arguments that a part would refuse, so that no part is executed. */
+  /** Validates all arguments before the first part is executed. Throws `ReplyError`. */
   constructor({ name, row }: ResolvedCommand, args: Arguments, { maxKeyBytes, maxValueBytes }: Limits) {
     const step = row.keys[2]
     this.keys = (args.count - 1) / step
@@ -52,13 +55,15 @@ export class LongCommand {
     this.#step = step
   }
 
-  /** Parts in the order of the keys. */
+  /** Yields the parts in the order of the keys. */
   *inOrder(): Generator<Arguments> {
     for (let from = 0; from < this.keys; from += PART_KEYS)
       yield this.#part(Array.from({ length: Math.min(PART_KEYS, this.keys - from) }, (_, i) => from + i))
   }
 
-  /** Parts of whole slots. One with more than `PART_KEYS` keys has a single slot. */
+  /**
+   * Yields parts that never divide a slot. Only a part with a single slot can exceed `PART_KEYS`.
+   */
   *bySlot(database: number): Generator<Arguments> {
     const args = this.#args
     const slots = new Map<number, number[]>()
@@ -79,7 +84,10 @@ export class LongCommand {
     yield this.#part(part)
   }
 
-  /** Keeps the reply of the next part. Returns false for an error, which is the reply of all. */
+  /**
+   * Keeps the reply of the next part. Returns false for an error, which becomes the reply of the
+   * whole command.
+   */
   add(reply: Buffer): boolean {
     if (reply[0] === COLON) this.#sum += Number.parseInt(reply.toString('latin1', 1), 10)
     if (reply[0] === DASH) this.#replies.length = 0
@@ -88,7 +96,10 @@ export class LongCommand {
     return reply[0] !== DASH
   }
 
-  /** Writes the sum of numbers, the items of arrays, or else the first reply. */
+  /**
+   * Writes the combined reply: the sum of integer replies, the concatenation of array replies, or
+   * else the first reply.
+   */
   writeReply(reply: ReplyWriter): void {
     const first = this.#replies[0] as Buffer
     if (first[0] === COLON) reply.integer(this.#sum)

@@ -16,19 +16,26 @@ import { replyWithResult } from '../table/builders.ts'
 import type { Call, MemberPart, SessionCommand } from '../table/command.ts'
 import { type CommandTable, resolveCommand } from '../table/command-table.ts'
 
-/** The words of a command that the caller has checked, and the result of its part. */
+/**
+ * The call that makes another member execute its part of a command. The request has the arguments,
+ * which the caller has checked, and the response has the result.
+ */
 const PART: MemberCall<readonly Buffer[], Buffer> = {
   kind: CallKind.CommandPart,
   request: list(u32, block),
   response: rest,
 }
 
-/** The other members that a command of this client covers. */
+/**
+ * Returns the other members that a command such as CLIENT LIST covers: none on the cluster port.
+ */
 export function membersFor({ session, cache }: Call): readonly string[] {
   return session.server.cluster ? [] : cache.cluster.others
 }
 
-/** An action that runs `part` here and at the other members. `write` gets all results. */
+/**
+ * Returns an action that runs `part` at this member and at the others. `write` gets all results.
+ */
 export function onAllMembers(
   part: MemberPart,
   write: (reply: ReplyWriter, results: readonly string[], call: Call) => void,
@@ -49,8 +56,8 @@ export function onAllMembers(
 }
 
 /**
- * Runs the part of the command at the other members. It may run twice. `TRY_AGAIN` if one of them
- * is silent: the others have executed their parts then.
+ * Runs the part of the command at the other members, where it may be executed twice. Fails with
+ * `TRY_AGAIN` if a member does not respond, although the others have executed their parts.
  */
 export function askOthers(call: Call, done: Done<string[]>): void {
   const { args, cache, session } = call

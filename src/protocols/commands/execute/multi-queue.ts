@@ -34,7 +34,7 @@ export class MultiQueue {
     return this.#commands
   }
 
-  /** Memory of the commands. */
+  /** Estimated memory of the queued commands, in bytes. */
   get bytes(): number {
     return this.#bytes
   }
@@ -43,7 +43,7 @@ export class MultiQueue {
     return this.#commands.some(({ command }) => command.writes)
   }
 
-  /** A command was refused after MULTI, so EXEC fails. */
+  /** True if a command was refused after MULTI, so that EXEC must fail. */
   get aborted(): boolean {
     return this.#aborted
   }
@@ -54,7 +54,7 @@ export class MultiQueue {
 
   /** Queues a command with a copy of its arguments. Throws `ReplyError` if it is over a limit. */
   add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'cluster' | 'hasRoom'>): void {
-    // With several members, another one may have the key and memory for it. EXEC finds out.
+    // Only a member that is alone can refuse now. In a cluster, the key's primary checks at EXEC.
     if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasRoom) {
       throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }

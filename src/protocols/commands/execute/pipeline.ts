@@ -35,23 +35,26 @@ import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
 
-/** Limit for operations of one client that are in progress at the same time. */
+/** Limit for the operations that one client has in progress at the same time. */
 const MAX_IN_FLIGHT_OPERATIONS = 128
 const SLOT_MASK = 0xff
 
-/** The part of the connection that executes commands. */
+/** What the pipeline and the dispatcher need from the connection. */
 export interface Output {
   /**
    * Writer for the next reply in order. It is flushed at the end of this event-loop turn at the
    * latest.
    */
   reply(): ReplyWriter
-  /** Source of the arguments. To keep them, call `own` and replace `args` by another object. */
+  /** The parser. To keep its arguments, call `own` and replace `args` by another object. */
   readonly source: { args: Arguments; own(): void }
   readonly account: ClientAccount
-  /** For the command in progress, other than a single operation. */
+  /**
+   * The client memory that is reserved for the reply of the command in progress. Single operations
+   * have their own.
+   */
   readonly room: Room
-  /** The reply was written with `reply`, so it no longer needs its room. */
+  /** Call this after a reply was written with `reply`, to release the memory reserved for it. */
   replied(room: Room): void
   /** Retries a command that had to wait. */
   proceed(): void
@@ -72,7 +75,7 @@ export class Pipeline implements RequestOwner {
   readonly #context: PipelineContext
   readonly #commandStats: CommandStats
   readonly #trace: CommandTrace
-  /** For the next command. */
+  /** An idle request that is kept for the next command, so that local keys need no pool. */
   #spare: InFlightRequest | null = null
   #head: InFlightRequest | null = null
   #tail: InFlightRequest | null = null
@@ -82,7 +85,7 @@ export class Pipeline implements RequestOwner {
    * the number is not 0.
    */
   #slotCounts: Uint8Array | null = null
-  /** Unused rooms. */
+  /** Idle `Room` objects for reuse. A room reserves client memory for one reply. */
   readonly #rooms: Room[] = []
   #closed = false
 
@@ -98,12 +101,12 @@ export class Pipeline implements RequestOwner {
     return this.#session
   }
 
-  /** The selected database. */
+  /** The cache of the database that the client has selected. */
   get #cache(): Cache {
     return this.#session.cache
   }
 
-  /** No operation is in progress. */
+  /** True if no operation is in progress. */
   get idle(): boolean {
     return this.#head === null
   }
@@ -113,7 +116,7 @@ export class Pipeline implements RequestOwner {
     return this.#tail?.isHeld === true ? this.#tail.held.bytes : 0
   }
 
-  /** Releases the input that was executed last. */
+  /** Drops the references to the input of the last command, so that its buffer can be freed. */
   release(): void {
     this.#spare?.release()
   }
@@ -162,7 +165,7 @@ export class Pipeline implements RequestOwner {
   /** Starts the prepared operation. */
   #start(request: InFlightRequest, command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
     const { operation } = request
-    // `keepsOrder` depends on the acknowledgement that this sets.
+    // Adapt first: `#mayBegin` depends on the acknowledgement mode that this sets.
     adaptTo(this.#session, operation, command.writes, this.#cache)
     if (this.#head !== null && !this.#mayBegin(request)) return false
     const room = this.#rooms.pop() ?? this.#output.account.newRoom()
@@ -177,7 +180,7 @@ export class Pipeline implements RequestOwner {
       request.read = tracking.begin()
       rememberKeys(this.#session, command, args)
     }
-    // An operation on a collection can take long without waiting.
+    // Time operations on collections individually, because they can be slow even if they are local.
     const isTimed = this.#trace.every || operation.code === Op.ReadCollection || operation.code === Op.WriteCollection
     const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
     operation.timing = timing
@@ -187,7 +190,7 @@ export class Pipeline implements RequestOwner {
         this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
       }
       this.#commandStats.count(command.id)
-      // The reply waits for earlier ones.
+      // A held reply joins the list, to be sent after the earlier ones.
       if (request.isHeld) {
         this.#chain(request)
         if (request === this.#head) this.#advance()
@@ -196,14 +199,14 @@ export class Pipeline implements RequestOwner {
     }
     request.state = 'late'
     request.keepKey()
-    // Otherwise `#mayBegin` has set the slot.
+    // If other operations are in progress, `#mayBegin` has already computed the slot.
     if (this.#head === null) request.slot = operation.slotIn(this.#cache.database)
     request.startedMs = this.#commandStats.startedMs
     this.#countSlot(request.slot, 1)
     this.#inFlight++
     this.#chain(request)
     if ((command.action as OneOperation).needsArguments?.(args)) {
-      // The parser reuses its own object for the next command.
+      // The reply needs the arguments, so give the parser a new object for the next command.
       this.#output.source.own()
       this.#output.source.args = new Arguments()
     } else {
@@ -295,7 +298,9 @@ export class Pipeline implements RequestOwner {
     action.writeReply(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
   }
 
-  /** The reply of the request was written. */
+  /**
+   * Releases the reply memory of a request and ends its tracked read, after its reply was written.
+   */
   #replied(request: InFlightRequest): void {
     const room = request.room as Room
     request.room = null
@@ -349,7 +354,9 @@ function hasTwoKeys({ operation }: InFlightRequest): boolean {
   return operationRow(operation.code)?.twoKeys === true
 }
 
-/** A function, because TypeScript does not know that a call can change the state. */
+/**
+ * This check is a function so that TypeScript does not narrow `state`, which a callback changes.
+ */
 function isFinished(request: InFlightRequest): boolean {
   return request.state === 'finished'
 }

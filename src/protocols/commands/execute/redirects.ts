@@ -61,7 +61,8 @@ export class ClusterRedirects {
     const member = this.#topology.member(name)
     if (member === undefined || member.ports.cluster === 0) return null
     this.#redirectsTotal++
-    // The client updates the slot that it has computed, also if the database is not sharded.
+    // Name the slot that the client computes for the key, even if the database is unsharded,
+    // because the client updates that entry of its map.
     const first = keyAfter(row, args, 0)
     const slot = slotOfClientKey(args.buffer, args.start(first), args.end(first))
     return `${word} ${slot} ${member.host}:${member.ports.cluster}`

@@ -1,13 +1,14 @@
 /**
  * Transaction: what MULTI has queued, and how EXEC executes it.
  *
- * The commands on keys and the scripts with keys are one unit, with the watched keys as
+ * The commands on keys and the scripts with keys are one atomic unit, with the watched keys as
  * requirements in front: nothing comes in between. In a cluster, a unit with keys of several slots
  * is executed slot by slot if no key is watched and no command needs two slots. Errors of one slot
  * take the place of its replies.
  *
  * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
- * their reply is due, so after the unit. Only the few that `divides` names end a unit.
+ * their reply is due, so after the unit. Only the few commands for which `divides` is true end a
+ * unit.
  *
  * No reply is dropped. A command whose reply would be over the limit for all replies fails instead,
  * and changes nothing.
@@ -36,21 +37,21 @@ import { BufferedReply } from './buffered-reply.ts'
 
 export interface Queued {
   readonly command: ResolvedCommand
-  /** With bytes of its own. */
+  /** A copy of the arguments, which stays valid until the command is executed. */
   readonly args: Arguments
 }
 
-/** Runs a command that is no operation; `done` may be called at once. */
+/** Runs a command that has no operations on keys. `done` may be called during the call. */
 export type RunDirect = (queued: Queued, reply: ReplyWriter, done: () => void) => void
 
-/** A command of a unit, and its position in the queue. */
+/** A command of an atomic unit, and its position in the queue. */
 interface IndexedCommand extends UnitCommand {
   readonly index: number
 }
 
 /**
- * A command of a unit and where its operations are in the transaction; `refused` when there are
- * none because it makes no sense.
+ * A queued command and the range `[from, to)` of its operations in the transaction. If its
+ * arguments are invalid, the range is empty and `refused` has the error reply.
  */
 interface Part {
   readonly unitCommand: IndexedCommand
@@ -61,40 +62,40 @@ interface Part {
   readonly spansSlots: boolean
 }
 
-/** The commands that were collected for the next unit, and the database after the last one. */
+/**
+ * The commands that were collected for the next atomic unit, and the database that is selected
+ * after the last one.
+ */
 interface Unit {
   readonly unitCommands: IndexedCommand[]
   database: number
 }
 
-/** Ends a step. False: the reply of EXEC is complete. */
+/** Ends a step of the transaction. `goOn` is false if the reply of EXEC is already complete. */
 type Next = (goOn: boolean) => void
 
 export interface TransactionOptions {
   readonly queue: readonly Queued[]
   readonly watches: readonly Watch[]
-  /** Its cache changes with SELECT. */
+  /** The session of the client. A queued SELECT changes its database during the transaction. */
   readonly session: Session
   readonly clock: Clock
-  /** Gets all of EXEC's reply before `done` is called. */
+  /** Receives the whole reply of EXEC before `done` is called. */
   readonly reply: ReplyWriter
-  /**
-   * Keys of several slots are executed slot by slot. False where clients follow the rules of Redis
-   * Cluster.
-   */
+  /** Whether the transaction may have keys of several slots. False for Redis Cluster clients. */
   readonly severalSlots: boolean
-  /** Gives an operation what the client has said about all of its. */
+  /** Applies the settings of the connection (ack, no-touch, max-stale) to an operation. */
   readonly adapt: (operation: Operation) => void
-  /** Counts a call of a script, or of a command that is no operation. */
+  /** Counts a script, or a command without operations on keys, in the command statistics. */
   readonly count: (command: ResolvedCommand) => void
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
   readonly done: () => void
   /** No further command is executed when the replies have this size. */
   readonly maxReplyBytes: number
-  /** The queue is that of EXEC, not a command of a script. */
+  /** True for EXEC. False if the queue holds a single command of a script. */
   readonly isExec: boolean
-  /** The client is no more: nobody waits for an end. */
+  /** Returns true once the client has disconnected. Execution then stops without calling `done`. */
   readonly gone: () => boolean
 }
 
@@ -106,14 +107,14 @@ export class TransactionExecutor {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #slice: TimeSlice
-  /** The next command to answer, and the end of those that were collected for units. */
+  /** Queue positions: `#at` is the next command to answer, `#end` the next one to add to a unit. */
   #at = 0
   #end = 0
-  /** `null` while replies are written. */
+  /** The atomic unit that is being collected. `null` while replies are written. */
   #unit: Unit | null
-  /** The first unit has been executed, and the reply of EXEC has begun. */
+  /** True once the first atomic unit has been executed and the reply of EXEC has begun. */
   #begun = false
-  /** By position in the queue: writes the reply of a command of a unit. */
+  /** Functions that write the replies of executed commands, by position in the queue. */
   readonly #replies = new Map<number, () => void>()
   /** Bytes of values that are, or will be, in the reply. */
   #held = 0
@@ -130,7 +131,10 @@ export class TransactionExecutor {
     return this.#options.session.cache
   }
 
-  /** Continues while results come at once. Uses a loop, because a queue may be long. */
+  /**
+   * Executes steps until one has to wait or the time slice ends. Uses a loop instead of recursion,
+   * because a queue may be long.
+   */
   run(): void {
     this.#slice.begin()
     for (;;) {
@@ -178,7 +182,10 @@ export class TransactionExecutor {
     }
   }
 
-  /** Adds commands to the unit, and executes it when it is complete. A script ends the step. */
+  /**
+   * Adds queued commands to the atomic unit, and executes the unit when it is complete. Returns
+   * early at a script, which may have to be fetched from another member.
+   */
   #collect(unit: Unit, next: Next): void {
     for (
       let queued = this.#queue[this.#end];
@@ -207,7 +214,7 @@ export class TransactionExecutor {
     try {
       unit.database = databaseOf(args, this.#options.session)
     } catch (error) {
-      // The command fails again when its reply is due.
+      // Ignore an invalid SELECT here: it fails again when it is executed for its reply.
       if (!(error instanceof ReplyError)) throw error
     }
   }
@@ -228,14 +235,17 @@ export class TransactionExecutor {
     }
   }
 
-  /** A unit has been executed, so its replies are next. */
+  /** Continues with the replies after an atomic unit. The first unit starts the array of EXEC. */
   #executed(next: Next): void {
     if (!this.#begun) this.#reply.array(this.#queue.length)
     this.#begun = true
     next(true)
   }
 
-  /** Executes commands of which one depends on the results of its operations. */
+  /**
+   * Executes an atomic unit that has a script, or a command such as LMOVE whose operations depend
+   * on earlier results.
+   */
   #executeAtomically(unitCommands: readonly IndexedCommand[], watches: readonly Watch[], next: Next): void {
     const { session, clock, atomic } = this.#options
     const reply = this.#reply
@@ -371,8 +381,8 @@ function isOnKeys({ action }: ResolvedCommand): boolean {
 }
 
 /**
- * Whether a command ends a unit. It cannot be a part of one, and must keep its place between the
- * commands on keys: it may use any key, or the following commands depend on it.
+ * Whether a command ends an atomic unit. Such a command cannot be part of a unit, and must keep its
+ * place between the commands on keys: it may use any key, or later commands depend on it.
  */
 function divides({ command, args }: Queued, database: number): boolean {
   const { action, row, reads, writes, name } = command
@@ -383,7 +393,10 @@ function divides({ command, args }: Queued, database: number): boolean {
 
 const CALL_SCRIPT = Buffer.from('return redis.pcall(unpack(ARGV))')
 
-/** A command on all keys joins a unit as a script, which brings its user along to the primary. */
+/**
+ * Wraps a command on all keys, such as KEYS, in a script, so that it can join an atomic unit. The
+ * script carries the user to the primary, which checks the permissions.
+ */
 function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['script']> {
   return (args, session) => {
     const words = args.words()
@@ -391,7 +404,10 @@ function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['scri
   }
 }
 
-/** One group for each slot if the unit has only scripts and plain commands, on one slot each. */
+/**
+ * Groups the commands by slot, if each has keys of one slot and none is an atomic command such as
+ * LMOVE. Otherwise returns them as one group.
+ */
 function bySlot(unitCommands: readonly IndexedCommand[]): (readonly IndexedCommand[])[] {
   const slots = unitCommands.map((unitCommand) => [...new Set(storedKeysOf(unitCommand).map((key) => slotOf(key)))])
   if (unitCommands.some(({ command }, i) => command.action.kind === 'atomic' || slots[i]?.length !== 1))
@@ -399,7 +415,7 @@ function bySlot(unitCommands: readonly IndexedCommand[]): (readonly IndexedComma
   return [...Map.groupBy(unitCommands, (_, i) => slots[i]?.[0]).values()]
 }
 
-/** Puts the command's operations behind those there are. */
+/** Appends the operations of a queued command to `operations`, and returns their range. */
 function prepare(unitCommand: IndexedCommand, operations: Operation[], session: Session): Part {
   const { command, args, database } = unitCommand
   const { cache } = session

@@ -3,7 +3,8 @@
  *
  * SCRIPT LOAD stores a script at all members, which keep it until SCRIPT FLUSH. Each member also
  * keeps the scripts of EVAL that were used last. A member that does not know a script asks the
- * others. These messages take the way of PUBLISH, on a channel that clients cannot subscribe to.
+ * others. These messages are published like those of PUBLISH, on a channel that clients cannot
+ * subscribe to.
  *
  * A member also copies the loaded scripts of each member that it meets. So they outlive a rolling
  * update, even if no client runs them meanwhile.
@@ -19,7 +20,7 @@ import { parseScript, type Script } from '../../../scripting/index.ts'
 import { MemberSync } from '../member-sync.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
-/** Total length of the loaded scripts, and of all. */
+/** Limits for the total size of the scripts of SCRIPT LOAD, and of all cached scripts. */
 const MAX_LOADED_BYTES = 8 * 1024 * 1024
 const MAX_BYTES = 16 * 1024 * 1024
 /** The memory of a script in addition to its source. */
@@ -39,9 +40,9 @@ const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
 
 interface Stored {
   readonly script: Script
-  /** By SCRIPT LOAD. */
+  /** True if SCRIPT LOAD has stored the script. It is then never evicted. */
   loaded: boolean
-  /** Since the script was last considered for removal. */
+  /** True if the script was used since eviction last considered it. */
   used: boolean
 }
 
@@ -49,7 +50,7 @@ export class ScriptCache {
   readonly sync: MemberSync
   readonly #cluster: Cluster
   readonly #clock: Clock
-  /** By SHA-1. */
+  /** The cached scripts by SHA-1, in the order of eviction. */
   readonly #scripts = new Map<string, Stored>()
   #bytes = 0
   #loadedBytes = 0
@@ -76,17 +77,17 @@ export class ScriptCache {
     return stored?.script
   }
 
-  /** Keeps a correct script that is run, for a while. */
+  /** Caches a valid script of EVAL at this member, until it is evicted. */
   keep(body: Buffer): Script {
     return this.#add(body, false)
   }
 
-  /** Whether there is room for a further loaded script. */
+  /** Whether SCRIPT LOAD may store this script without exceeding `MAX_LOADED_BYTES`. */
   hasRoom(body: Buffer): boolean {
     return this.#loadedBytes + sizeOf(body) <= MAX_LOADED_BYTES
   }
 
-  /** Stores a correct script at all members that can be reached. The others ask for it. */
+  /** Stores a valid script at all reachable members. The others fetch it when they need it. */
   load(body: Buffer, done: () => void): void {
     this.#cluster.publish(MEMBER_CHANNEL, message(LOAD, body), done)
   }
@@ -122,7 +123,10 @@ export class ScriptCache {
     return [...this.#scripts.values()].flatMap(({ script, loaded }) => (loaded ? [script] : []))
   }
 
-  /** One member at a time, so that each script is sent once. */
+  /**
+   * Copies the loaded scripts of another member that are missing here. Only one member is asked at
+   * a time, so that each script is sent once.
+   */
   #copyFrom(member: string, done: (isComplete: boolean) => void): void {
     if (this.#isCopying) {
       done(false)
@@ -155,7 +159,7 @@ export class ScriptCache {
       stored.loaded = true
       this.#loadedBytes += sizeOf(body)
     }
-    // The second-chance algorithm. Moving each used script to the end at once would cost more.
+    // Evict with the second-chance algorithm. Exact LRU would have to move a script at each use.
     for (const [name, oldest] of this.#scripts) {
       if (this.#bytes <= MAX_BYTES) break
       if (oldest.loaded || oldest === stored) continue

@@ -61,7 +61,7 @@ export interface ScriptRunnerOptions {
   readonly table: CommandTable
   readonly atomic: AtomicCommands
   readonly logger: Logger
-  /** Stands for the client of another member who has this user. */
+  /** Creates a session for a script that a client of another member runs as this user. */
   readonly session: (user: string) => Session
   /** Limit for the reply to one command of a script. */
   readonly maxReplyBytes: number
@@ -72,30 +72,36 @@ interface Atomic {
   readonly execute: Execute
   /** Whether the script may use the key in argument `i`. */
   readonly mayUse: (args: Arguments, i: number) => boolean
-  /** The script runs at the primary of all keys of its database. */
+  /** True if the script runs at the primary of an unsharded database, so all keys are local. */
   readonly hasDatabase: boolean
   /** The script has called a command. */
   hasCalled: boolean
-  /** `null` unless the script may run several times. */
+  /**
+   * Set if the script may be attempted several times. Holds its deferred side effects, and the
+   * replies to TIME that each attempt must repeat.
+   */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
 
-/** What the commands of a script depend on. */
+/** The state in which the commands of one script are executed. */
 interface Context {
   readonly session: Session
   readonly readOnly: boolean
-  /** `null`: each command is a request of its own. */
+  /** `null` if the script is not atomic: each of its commands is then a request of its own. */
   readonly atomic: Atomic | null
   readonly writer?: ScriptWriter
 }
 
-/** The requester of the writes of a script without keys, which waits for the disk at its end. */
+/**
+ * The requester of all writes of a script without keys. They do not wait for the disk one by one:
+ * the script waits once, at its end.
+ */
 class ScriptWriter implements Requester {
   readonly syncsLater = true
   hasWritten = false
   /**
-   * Memory for the large replies to its writes. It counts as room of the client, so that other
-   * scripts cannot end this one after a pop.
+   * Estimated Lua memory for large replies to the script's writes. It is charged to the client, so
+   * that the memory use of other scripts cannot abort this one after a pop.
    */
   ownBytes = 0
   readonly #session: Session
@@ -123,7 +129,10 @@ const LENGTH_BYTES = 4
 /** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
 const ARRAY_HEADER_BYTES = 4
 const STAR = 0x2a
-/** In Redis, these commands change the state of the script alone. */
+/**
+ * Scripts may not call these commands. They would change the client's session here, whereas in
+ * Redis they affect only the script.
+ */
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
 const NOT_LOCAL =
@@ -134,16 +143,19 @@ const WAITS =
 /** Ends an atomic script before it has had any effect. Only a transaction shows this error. */
 const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
 const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
-/** Messages that follow the writes are sent in one turn, and the time limit does not cover it. */
+/**
+ * Limit for the deferred messages of a script. They are all published in one event-loop turn after
+ * its writes, outside its time limit.
+ */
 const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
-/** A message counts as this much more than its length. */
+/** Bytes that each deferred message counts in addition to its length. */
 const EFFECT_BYTES = 1024
 const PUBLISHES_TOO_MUCH = 'ERR A script with keys of several slots can publish at most 4 MiB, or 4000 short messages'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
   readonly #options: ScriptRunnerOptions
-  /** For commands that reply at once. */
+  /** The reply buffer that the commands of atomic scripts share, because they reply at once. */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
 
@@ -261,7 +273,8 @@ export class ScriptRunner implements Scripts {
     if (room === null) start()
     else
       room.wait(UNKNOWN_BYTES, (error) => {
-        // The script may run for minutes, and its commands ask for room themselves.
+        // Release the reserved memory: the script may run for minutes, and each of its commands
+        // reserves its own.
         room.release()
         if (error === null) start()
         else done(errorText(error, Op.Get))
@@ -282,7 +295,7 @@ export class ScriptRunner implements Scripts {
       if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
     }
     session.cache.atomically({
-      // Any key leads to the slot of a database that is not sharded.
+      // Without keys, use an empty one: in an unsharded database, every key has the same slot.
       keys: keys.length === 0 ? [NO_BYTES] : keys,
       stores: !script.readOnly,
       ack: script.readOnly ? AckMode.Local : session.ack,
@@ -313,12 +326,12 @@ export class ScriptRunner implements Scripts {
     return {
       readOnly,
       run: (unit) => {
-        // Each run gets the same numbers from `math.random`, so that it repeats its commands.
+        // Give each attempt the same seed for `math.random`, so that it repeats its commands.
         if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
         return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
       },
       encode: () => {
-        // Another member does not say which of the keys the script has read.
+        // Track all declared keys, because another member does not report which ones were read.
         for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
         return encodeRequest(input, readOnly)
       },
@@ -375,7 +388,10 @@ export class ScriptRunner implements Scripts {
       .catch((error: unknown) => this.#failure(error))
   }
 
-  /** `times`: the replies to TIME in earlier runs, so that the script repeats its commands. */
+  /**
+   * Runs a script without interruption. `times` holds the replies to TIME from earlier attempts, so
+   * that the script repeats its commands.
+   */
   #runAtomically(
     session: Session,
     input: ScriptInput,
@@ -408,7 +424,7 @@ export class ScriptRunner implements Scripts {
       const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
       if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
         throw new ReplyError(NOT_LOCAL)
-      // A pop whose items do not fit into Lua would lose them.
+      // Limit the result of a write, because popped items that do not fit into Lua would be lost.
       if (operationRow(operation.code)?.writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
       return unit.execute(operation)
     }
@@ -447,13 +463,16 @@ export class ScriptRunner implements Scripts {
       return repeats.times[repeats.timesRead++] as Buffer
     }
     if (result !== null) return result
-    // The message is on its way, and the number of its receivers is not known yet.
+    // A pending PUBLISH returns 0, because the number of its receivers is not known yet.
     if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
     this.#reportRefusal(context, args, WAITS)
     return errorReply(WAITS)
   }
 
-  /** Of a script that may run several times, only the last run counts. */
+  /**
+   * Logs a refused command of a script. If the script may be attempted several times, the entry is
+   * deferred, so that only the last attempt is logged.
+   */
   #reportRefusal({ session, atomic }: Pick<Context, 'session' | 'atomic'>, args: Arguments, error: string): void {
     const command = this.#options.table.find(args) ?? null
     const report = (): void => session.reportRefusal(command, error, 'call')
@@ -488,7 +507,7 @@ export class ScriptRunner implements Scripts {
       if (readOnly && (command.writes || command.publishes))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
-        // The command may keep its arguments.
+        // Copy the arguments, because the command may use them after this call.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
         if (atomic?.hasDatabase && action.kind === 'direct' && action.runLocally !== undefined) {
           action.runLocally(call)
@@ -515,7 +534,7 @@ export class ScriptRunner implements Scripts {
           isExec: false,
           adapt: (operation) => {
             adaptTo(session, operation, command.writes, cache)
-            // The script may write what it has read.
+            // Read from the primary, because the script may write what it has read.
             operation.maxStaleMs = 0
             if (!command.writes) return
             scriptWriter?.adopt(operation)
@@ -529,7 +548,8 @@ export class ScriptRunner implements Scripts {
           done: () => {
             const bytes = reply.toBuffer()
             if (command.writes) scriptWriter?.replied(bytes.length)
-            // The limit for one response must leave room for the next command.
+            // Keep only part of the script's memory reserved, so that the reply of the next command
+            // still fits.
             session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
@@ -557,7 +577,10 @@ function mayPause({ script }: ScriptInput, database: number): boolean {
   return script.listsKeys && !isSharded(database)
 }
 
-/** Why the flags of a script forbid this call, or `null`. `isReadCommand`: it is EVAL_RO. */
+/**
+ * Returns the error if the flags of a script forbid this call, or `null`. `isReadCommand` is true
+ * for EVAL_RO and EVALSHA_RO.
+ */
 function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand: boolean): string | null {
   if (flags === null) return null
   if (server.cluster && flags.has('no-cluster')) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
@@ -568,7 +591,7 @@ function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand:
   return null
 }
 
-/** The arguments of `redis.call`, see `ScriptHost.call`. */
+/** Decodes the arguments of `redis.call` from Lua's memory. `ScriptHost.call` has the format. */
 function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
   args.reset(memory)
   for (let at = start; at < end; ) {
@@ -591,7 +614,7 @@ function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
   }
 }
 
-/** The error replies of Redis 7.0. */
+/** The error replies of Redis 7.0 for a command of a script that the ACL denies. */
 const DENIED: Readonly<Record<Denial['reason'], string>> = {
   command: "ERR The user executing the script can't run this command or subcommand",
   key: "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",

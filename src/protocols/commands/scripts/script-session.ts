@@ -14,7 +14,7 @@ export const NO_CONNECTION: SessionControl = {
   discard: nothing,
   end: nothing,
   destroy: nothing,
-  // The script gets an error reply.
+  // Rethrow, so that the script gets an error reply.
   fail: (error) => {
     throw error
   },

@@ -10,7 +10,7 @@ export function typeOf(session: Session): ClientType {
   return session.subscriptions > 0 ? 'pubsub' : 'normal'
 }
 
-/** Without a line end. */
+/** Returns the line of one client, without a line end. */
 export function clientLine(session: Session): string {
   const { control } = session
   const nowMs = session.server.clock.now()

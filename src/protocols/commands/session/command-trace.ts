@@ -29,10 +29,10 @@ interface TracedCommand {
   readonly row: { readonly flags: readonly string[] }
 }
 
-/** A lower threshold also concerns single operations on this member. */
+/** With a slow log threshold below this, even single operations on local keys must be timed. */
 const SINGLE_OPERATION_MS = 1
 const MAX_MONITORED_BYTES = 4096
-/** As in Redis. */
+/** The slow log keeps at most this many arguments of a command, as in Redis. */
 const MAX_LOGGED_ARGUMENTS = 32
 
 export class CommandTrace {
@@ -48,7 +48,7 @@ export class CommandTrace {
     this.requests = requests
   }
 
-  /** Every command must be reported, not only slow ones. */
+  /** True if every command must be reported and timed, not only slow ones. */
   get every(): boolean {
     return this.#monitors.size > 0 || this.requests.thresholdMs < SINGLE_OPERATION_MS
   }
@@ -110,7 +110,10 @@ function loggedArguments(command: TracedCommand, args: Arguments): string[] {
   return words
 }
 
-/** The first `count` arguments as latin1, without credentials. Longer ones are cut. */
+/**
+ * Returns the first `count` arguments as latin1, with credentials redacted. Arguments longer than
+ * `maxBytes` are cut.
+ */
 function visibleArguments(command: TracedCommand, args: Arguments, count: number, maxBytes: number): string[] {
   const words: string[] = []
   for (let i = 0; i < count; i++) {

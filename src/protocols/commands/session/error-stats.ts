@@ -2,11 +2,14 @@
  * ErrorStats: counts error replies for INFO: by command, and by their first word, such as `OOM`.
  */
 
-/** Scripts can reply with any word. Errors with further words count in the total only. */
+/**
+ * Limit for the number of distinct error codes, because scripts can reply with any word. Errors
+ * with further codes count only in the total.
+ */
 const MAX_CODES = 128
 const MAX_CODE_CHARS = 64
 
-/** Redis gives these errors before it executes a command. */
+/** The errors that Redis gives before it executes a command. They count as rejected calls. */
 const REJECTION = /^(ASK|CLUSTERDOWN|CROSSSLOT|MOVED|NOAUTH|NOPERM|OOM|ERR wrong number of arguments) /
 
 export interface CommandErrors {
@@ -31,7 +34,7 @@ export class ErrorStats {
     return this.#byCommand
   }
 
-  /** `text` is the error reply without its type byte. `command` is missing if it is unknown. */
+  /** Counts an error reply. `text` has no type byte. `command` is missing if it is unknown. */
   count(text: string, command?: string): void {
     if (command !== undefined) {
       const errors = this.#byCommand.get(command) ?? { rejected: 0, failed: 0 }

@@ -4,18 +4,23 @@
 import type { DatabaseSize } from '../../../cache/cache.ts'
 import type { InfoSection } from './session.ts'
 
-/** Included only if requested by name, or with `all` and `everything`. */
+/**
+ * INFO includes these sections only if they are requested by name, or with `all` or `everything`.
+ */
 const NOT_BY_DEFAULT: ReadonlySet<string> = new Set(['commandstats', 'latencystats'])
 const EVERYTHING: ReadonlySet<string> = new Set(['all', 'everything'])
 
-/** `wanted` has names in lower case. If it is empty, the default sections are wanted. */
+/**
+ * Whether INFO includes a section. `wanted` has the arguments of INFO in lower case. If it is
+ * empty, the default sections are wanted.
+ */
 export function isWanted(section: string, wanted: readonly string[]): boolean {
   const name = section.toLowerCase()
   const byDefault = wanted.length === 0 || wanted.includes('default')
   return wanted.some((one) => one === name || EVERYTHING.has(one)) || (byDefault && !NOT_BY_DEFAULT.has(name))
 }
 
-/** Parsers expect `avg_ttl`. In Redis too, 0 means that there is no estimate. */
+/** Builds the Keyspace section. Parsers expect `avg_ttl`, so it is 0: "no estimate" in Redis. */
 export function keyspaceSection(sizes: readonly DatabaseSize[]): InfoSection {
   const fields = sizes.flatMap(({ keys, expiring }, database): [string, string][] =>
     keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring},avg_ttl=0`]],

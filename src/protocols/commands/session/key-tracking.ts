@@ -13,35 +13,40 @@ import type { Clock } from '../../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
 import { TrackedClient, type TrackedSession, type TrackingOptions } from './tracked-client.ts'
 
-/** Each key takes about 300 bytes of the heap. */
+/** Default limit for the number of tracked keys. Each takes about 300 bytes of the heap. */
 const MAX_KEYS = 100_000
 
-/** A power of two. The filter takes 4 bytes for each. */
+/** Number of counters in the filter of tracked keys, 4 bytes each. Must be a power of two. */
 const FILTER_BUCKETS = 2 ** 18
-/** Longer keys are distinguished by their end. */
+/** The filter hashes only this many characters from the end of a key. */
 const HASHED_LENGTH = 32
 
 /** Clients in broadcast mode with one prefix. */
 interface Prefix {
   readonly clients: Set<TrackedClient>
-  /** The keys that have changed in this turn, and the client that has changed each last. */
+  /**
+   * The keys that have changed in this event-loop turn, each with the origin of its last change.
+   */
   readonly changed: Map<string, string>
 }
 
 export class KeyTracking implements ChangeListener {
   readonly #cluster: Pick<Cluster, 'observe'>
   readonly #clock: Clock
-  /** By the number of their connection. */
+  /** The clients with tracking turned on, by client ID. */
   readonly #clients = new Map<number, TrackedClient>()
-  /** The clients that have read a key, some of which have gone. In the order of the first read. */
+  /**
+   * The IDs of the clients that have read each key, including some that have disconnected. The keys
+   * are in the order of their first read.
+   */
   readonly #readers = new Map<string, Set<number>>()
   /**
-   * The number of keys in the table by a simple hash. Most changes concern no client, and looking
-   * up a new string in a `Map` costs several times as much.
+   * A counting filter: the number of tracked keys for each hash value. Most changes concern no
+   * client, and looking up a new string in a `Map` costs several times as much as this filter.
    */
   readonly #filter = new Uint32Array(FILTER_BUCKETS)
   readonly #prefixes = new Map<string, Prefix>()
-  /** The keys that have changed in this turn, by client. */
+  /** The keys that have changed in this event-loop turn, by the client that must be told. */
   readonly #changed = new Map<TrackedClient, Set<string>>()
   #isDue = false
   #maxKeys = MAX_KEYS
@@ -63,7 +68,7 @@ export class KeyTracking implements ChangeListener {
     return this.#readers.size
   }
 
-  /** Pairs of a key and a client. O(keys). */
+  /** The number of pairs of a tracked key and a client that has read it. O(keys). */
   get items(): number {
     let items = 0
     for (const readers of this.#readers.values()) items += readers.size
@@ -74,7 +79,7 @@ export class KeyTracking implements ChangeListener {
     return this.#prefixes.size
   }
 
-  /** `tracking-table-max-keys` of Redis. */
+  /** The limit for the number of tracked keys: `tracking-table-max-keys` of Redis. */
   get maxKeys(): number {
     return this.#maxKeys
   }
@@ -109,7 +114,7 @@ export class KeyTracking implements ChangeListener {
     })
   }
 
-  /** The table forgets the client when its keys change. */
+  /** Turns tracking off. The ID of the client stays in `#readers` until those keys change. */
   turnOff(session: TrackedSession): void {
     const client = session.tracking
     if (client === null) return
@@ -129,7 +134,7 @@ export class KeyTracking implements ChangeListener {
     this.#forgetAll()
   }
 
-  /** A client has read a key. */
+  /** Records that a client has read a key, so that it is told of the next change. */
   remember(key: string, client: TrackedClient): void {
     const readers = this.#readers.get(key)
     if (readers !== undefined) {
@@ -145,7 +150,7 @@ export class KeyTracking implements ChangeListener {
 
   changed(key: string, _database: number, _event: KeyEvent, origin: string): void {
     if (this.#filter[bucketOf(key)] !== 0) this.#invalidate(key, origin)
-    // Without an iterator for each change of the cluster.
+    // Return early, to avoid creating an iterator for each change in the cluster.
     if (this.#prefixes.size === 0) return
     for (const [prefix, { changed }] of this.#prefixes) {
       if (!key.startsWith(prefix)) continue
@@ -154,7 +159,10 @@ export class KeyTracking implements ChangeListener {
     }
   }
 
-  /** O(keys). In broadcast mode, the names of the removed keys are not known. */
+  /**
+   * Tells the clients that all keys with a prefix were invalidated. Clients in broadcast mode drop
+   * everything, because the names of those keys are not known. O(keys).
+   */
   invalidated(prefix: string): void {
     for (const key of this.#readers.keys()) if (key.startsWith(prefix)) this.#invalidate(key, '')
     for (const [name, { clients }] of this.#prefixes)
@@ -177,7 +185,8 @@ export class KeyTracking implements ChangeListener {
       const client = this.#clients.get(id)
       if (client === undefined || client.options.broadcast) continue
       if (isOwn(client, origin)) {
-        // Another member can report the change after the client has read the key again.
+        // Keep tracking the key: the report of the client's own change can arrive from another
+        // member after the client has read the key again.
         this.remember(key, client)
         continue
       }
@@ -210,7 +219,7 @@ export class KeyTracking implements ChangeListener {
   }
 
   #send(): void {
-    // One key in each message, as in Redis.
+    // Send one key in each message, as Redis does.
     for (const [client, keys] of this.#changed) for (const key of keys) client.invalidate([key])
     this.#changed.clear()
     for (const { clients, changed } of this.#prefixes.values()) {
@@ -226,7 +235,7 @@ export class KeyTracking implements ChangeListener {
   }
 }
 
-/** FNV-1a. */
+/** Returns the filter bucket of a key, from the FNV-1a hash of its end. */
 function bucketOf(key: string): number {
   let hash = 0x811c9dc5
   for (let i = Math.max(0, key.length - HASHED_LENGTH); i < key.length; i++)
@@ -234,7 +243,7 @@ function bucketOf(key: string): number {
   return (hash ^ (hash >>> 16)) & (FILTER_BUCKETS - 1)
 }
 
-/** The client has changed the key and does not want to know. */
+/** Whether the client itself has made the change, and has asked not to be told (NOLOOP). */
 function isOwn(client: TrackedClient, origin: string): boolean {
   return origin !== '' && client.origin === origin
 }

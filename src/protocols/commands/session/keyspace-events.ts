@@ -16,28 +16,30 @@ import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
 import { MemberSync } from '../member-sync.ts'
 import type { PubSub } from './pubsub.ts'
 
-/** The name of the parameter. */
+/** The name of the CONFIG parameter that selects the events. */
 export const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
-/** `A` stands for them. There are no modules (`d`). */
+/** The event classes that the flag `A` stands for. There are no modules, so `d` has no events. */
 const ALL = 'g$lshzxetd'
-/** In the order in which CONFIG GET returns them. */
+/** All flags, in the order in which CONFIG GET returns them. */
 const FLAGS = `${ALL}nKE`
 
 interface Setting {
   readonly flags: string
-  /** Cluster time of its CONFIG SET. 0 for the start option, which stays at its member. */
+  /** Cluster time of the CONFIG SET. 0 for the start option, which other members do not adopt. */
   readonly ms: number
 }
 
 const SETTING = struct<Setting>({ flags: text, ms: checked(u48, 'the time of a setting', (ms) => ms < 2 ** 47) })
-/** Sends the setting of the caller, and returns the later one. */
+/** The call that sends the caller's setting to another member, and returns the later of the two. */
 const EXCHANGE: MemberCall<Setting, Setting> = { kind: CallKind.KeyspaceEvents, request: SETTING, response: SETTING }
 
 type Members = Pick<Cache, 'cluster' | 'topology' | 'nowMs'>
 
 export class KeyspaceEvents implements ChangeListener {
-  /** After a `run`, the flags are those of the cluster, and the other members have them. */
+  /**
+   * Exchanges the flags with the other members. After `sync.run`, they all have the latest ones.
+   */
   readonly sync: MemberSync
   readonly #cache: Members
   readonly #pubsub: PubSub
@@ -78,7 +80,10 @@ export class KeyspaceEvents implements ChangeListener {
     })
   }
 
-  /** A client has subscribed. Calls `ready` when it gets all events, usually within a second. */
+  /**
+   * Call this after a client has subscribed. Calls `ready` when the client gets all events, usually
+   * within a second.
+   */
   subscribed(ready: () => void): void {
     if (this.#pubsub.hearsKeyEvents) this.sync.run(() => this.#observe(ready))
     else ready()
@@ -93,7 +98,7 @@ export class KeyspaceEvents implements ChangeListener {
     for (const { flag, name } of notifications) if (this.#flags.has(flag)) this.#publish(key, database, name)
   }
 
-  /** There is no event for each key, as for FLUSHALL. */
+  /** An invalidation publishes no events for its keys, like FLUSHALL. */
   invalidated(): void {}
 
   /** Events that were missed are lost, as for a subscriber that was disconnected. */
@@ -103,12 +108,12 @@ export class KeyspaceEvents implements ChangeListener {
     return { flags: this.flags, ms: this.#setMs }
   }
 
-  /** Takes a setting if it is later than that of this member. */
+  /** Adopts a setting if it is later than that of this member. Ties are broken by the flags. */
   #adopt({ flags, ms }: Setting, ready: () => void): void {
     if (ms > this.#setMs || (ms === this.#setMs && ms > 0 && format(parse(flags)) > this.flags)) {
       this.#flags = parse(flags)
       this.#setMs = ms
-      // Its sender may stop before it has told all members.
+      // Pass the setting on, because its sender may stop before it has told all members.
       this.sync.reset()
     }
     this.#observe(ready)
@@ -144,7 +149,7 @@ export class KeyspaceEvents implements ChangeListener {
   }
 }
 
-/** Returns the key that the name of a channel contains, or `null`. */
+/** Returns the key in the name of a `__keyspace@DB__:KEY` channel, or `null` for other channels. */
 export function keyOfChannel(channel: string): Buffer | null {
   const [, key] = /^__keyspace@\d+__:(.*)/s.exec(channel) ?? []
   return key === undefined ? null : Buffer.from(key, 'latin1')

@@ -12,7 +12,7 @@ export interface LatencySample {
 
 export interface LatencyEvent {
   readonly name: string
-  /** The oldest first. Never empty. */
+  /** The samples, oldest first. Never empty. */
   readonly samples: readonly LatencySample[]
   readonly maxMs: number
 }

@@ -17,13 +17,16 @@ import { matchesGlob } from '../../../lib/glob.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 
 /**
- * For messages between the RESP servers of the members, about scripts. The first byte is the type.
- * Clients cannot use it.
+ * The internal channel on which members exchange scripts. The first byte of a message is its type.
+ * Clients cannot use this channel.
  */
 export const MEMBER_CHANNEL: Buffer = Buffer.from('\0scripts')
-/** Between members, a message to a shard channel is one to this channel: block name | message. */
+/**
+ * The internal channel that carries all messages of SPUBLISH between members. A message is the name
+ * of the shard channel as a block, followed by the payload.
+ */
 export const SHARD_CHANNEL: Buffer = Buffer.from('\0shard')
-/** The channels of keyspace notifications begin with it. */
+/** The prefix of all channels of keyspace notifications. */
 const KEY_EVENTS = '__key'
 
 /**
@@ -31,7 +34,7 @@ const KEY_EVENTS = '__key'
  */
 const FEW_RECEIVERS = 64
 const SMALL_BYTES = 4096
-/** Memory of a waiting message for each receiver. */
+/** Bytes that a waiting message needs for each of its receivers. */
 const RECEIVER_BYTES = 8
 const MAX_WAITING_BYTES = 16 * 1024 * 1024
 
@@ -76,7 +79,7 @@ export class PubSub {
   readonly #waiting: Delivery[] = []
   #waitingBytes = 0
   deliveredTotal = 0
-  /** Number of channels and patterns with subscribers that may match those of key events. */
+  /** Number of subscribed channels and patterns that may match keyspace notifications. */
   #keyEventNames = 0
 
   constructor(clock: Clock) {
@@ -151,7 +154,9 @@ export class PubSub {
     return delivered
   }
 
-  /** Like `deliver`, for a message on `SHARD_CHANNEL`. */
+  /**
+   * Like `deliver`, for a message on `SHARD_CHANNEL`. `both` has the channel name and the payload.
+   */
   deliverToShard(both: Buffer): number {
     const reader = new ByteReader(both)
     const channel = reader.block()
@@ -212,7 +217,7 @@ export class PubSub {
   }
 }
 
-/** Compares the part of the pattern before its first special character. */
+/** Whether a pattern may match keyspace notifications. Only its literal prefix is compared. */
 function mayMatchKeyEvents(pattern: string): boolean {
   const literal = pattern.replace(/[*?[\\].*/s, '')
   return literal.startsWith(KEY_EVENTS) || (literal !== pattern && KEY_EVENTS.startsWith(literal))

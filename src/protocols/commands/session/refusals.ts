@@ -8,32 +8,38 @@
 import { ERRORS } from '../../../model/errors.ts'
 import type { Refusal } from '../../../observability/refusal-log.ts'
 
-/** `script`: the text is the reply of a script. `call`: a script has called the command. */
+/**
+ * Where an error comes from. `command`: the reply of a command. `script`: the reply of a script.
+ * `call`: a command that a script has called.
+ */
 export type ErrorSource = 'command' | 'script' | 'call'
 
-/** Scripts can invent further codes, which count as `ERR`. */
+/** The known error codes. Scripts can invent further ones, which count as `ERR`. */
 const CODES: ReadonlySet<string> = new Set([
   ...Object.values(ERRORS).map(({ resp }) => resp),
   ...'ASK BUSYGROUP BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOGROUP NOPROTO NOSCRIPT NOTBUSY'.split(' '),
   ...'UNBLOCKED WRONGPASS'.split(' '),
 ])
-/** Clients react to these codes by themselves. */
+/** Clients handle these error codes by themselves, so they indicate no problem. */
 const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED', 'NOSCRIPT'])
 /** Libraries and exporters try these commands to learn what the server supports. */
 const PROBES =
   /^(hello|client\|(setinfo|maint_notifications|capa)|readonly|(cluster|command|commandlog|module|sentinel)(\|.*)?)$/
-/** A failed login is no answer to a probe. */
+/** Login errors are never routine, even if the command is one of `PROBES`. */
 const LOGIN_CODES: ReadonlySet<string> = new Set(['DENIED', 'NOAUTH', 'WRONGPASS'])
 
 const UNKNOWN = /^ERR (?:unknown (?:sub)?command|Unknown Redis command called from script: (?:sub)?command) '(.*?)'/s
-/** Other text in the place of a name may be a value, for example from a broken request. */
+/** Only text of this form is logged as a name. Other text may be a value from a broken request. */
 const NAME = /^[a-z][a-z_.|-]{0,39}$/i
 const MAX_QUOTING_CHARS = 500
-/** The engine has stopped a script, because of its time or memory. */
+/** Matches the error for a script that the engine has stopped at its time or memory limit. */
 const STOPPED = /^ERR (.+) script: [0-9a-f]{40}$/
 const POSITION = / script: ([0-9a-f]{8})[0-9a-f]{32}, on @user_script:(\d+)\.$/
 
-/** `text` is the error reply. `known` is the name of the command, or empty if it is not known. */
+/**
+ * Describes the error reply `text` for the refusal log. `known` is the name of the command, or
+ * empty if the command is unknown.
+ */
 export function describeRefusal(
   known: string,
   text: string,
@@ -62,10 +68,10 @@ function scriptReason(text: string): string {
 
 function withoutArguments(reason: string, command: string): string {
   const text = reason.replace(/, with args beginning with: .*/s, '').replace(/^(Unsupported option) .*/s, '$1')
-  // An argument can contain quotes itself.
+  // Take everything up to the last quote, because an argument can contain quotes itself.
   const [start, end] = [text.indexOf(" '") + 2, text.lastIndexOf("'")]
   if (start < 2) return text
-  // A long error of a script's command has lost its end.
+  // A long error may have been cut before its closing quote, so drop the whole rest.
   if (end < start || text.length > MAX_QUOTING_CHARS) return `${text.slice(0, start)}…'`
   const quoted = text.slice(start, end).toLowerCase()
   const isName =

@@ -13,24 +13,27 @@ import { CallKind } from '../../../model/call-kind.ts'
 import { type Done, mapDone } from '../../../model/errors.ts'
 import { deliver, type ReceiverLink, type TrackedClient, type TrackedSession, userOf } from './tracked-client.ts'
 
-/** The time between two reports without invalidations. */
+/** The interval of heartbeats: reports that are sent although there are no invalidations. */
 const BEAT_MS = 500
-/** After this time without a report, a receiver drops its values, and again after each beat. */
+/**
+ * After this time without a report, a receiver is told to drop its values. This is repeated every
+ * `BEAT_MS`.
+ */
 const SILENT_MS = 1500
-/** Tracked clients are closed if a report takes longer. */
+/** Tracked clients are closed if the receiver's member does not confirm a report in this time. */
 const UNCONFIRMED_MS = 3000
-/** A silent member has closed its tracked clients after this time. */
+/** After this time without a report, the silent member has certainly closed its tracked clients. */
 const FORGOTTEN_MS = BEAT_MS + UNCONFIRMED_MS + 2 * BEAT_MS
-/** With more waiting keys, the receivers are told to drop all values instead. */
+/** If more bytes of keys wait for a report, the receivers are told to drop all values instead. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024
-/** A waiting key counts as this much more than its length. */
+/** Bytes that each waiting key counts in addition to its length. */
 const KEY_OVERHEAD_BYTES = 64
 
 interface Invalidation {
   readonly id: number
   /** The user of the tracked client. */
   readonly user: string
-  /** `null`: any key. */
+  /** The changed keys. `null` tells the receiver to drop all values. */
   readonly keys: readonly Buffer[] | null
 }
 
@@ -40,12 +43,12 @@ interface Report {
    * of an earlier one, whose last invalidations may be lost.
    */
   readonly from: number
-  /** All receivers that the sender has tracked clients for. */
+  /** The IDs of all connections at the addressed member to which the sender's clients redirect. */
   readonly receivers: readonly number[]
   readonly invalidations: readonly Invalidation[]
 }
 
-/** Where a connection is, and who uses it. */
+/** The member that has a connection, and the user of the connection. */
 export interface Whereabouts {
   readonly member: string
   readonly user: string
@@ -57,7 +60,10 @@ const FIND: MemberCall<number, Whereabouts | null> = {
   response: nullable(struct({ member: text, user: text })),
 }
 
-/** The response has the receivers that are gone, or that have refused an invalidation. */
+/**
+ * The call that sends a report. The response lists the receivers that have disconnected or refused
+ * an invalidation.
+ */
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.Invalidations,
   request: struct({
@@ -74,7 +80,7 @@ export class RemoteReceivers {
   readonly #cache: Members
   readonly #clock: Clock
   readonly #sessions: ReadonlyMap<number, TrackedSession>
-  /** By the member of the receivers. */
+  /** The links to the members that have receivers of this member's clients, by member name. */
   readonly #links = new Map<string, Link>()
   /** By `Report.from`: runs until its next report. */
   readonly #silences = new Map<number, Timer>()
@@ -96,7 +102,10 @@ export class RemoteReceivers {
     this.#cache.cluster.ask(members, FIND, id, first)
   }
 
-  /** `ready` is called when that member knows of the client, or the client was closed. */
+  /**
+   * Sends the invalidations of a client to its receiver at `member`. `ready` is called when that
+   * member has confirmed a report, or the client was closed.
+   */
   attach(client: TrackedClient, member: string, ready: () => void): void {
     const link =
       this.#links.get(member) ??
@@ -138,9 +147,9 @@ class Link implements ReceiverLink {
   readonly #reportSoon: () => void
   #waiting: Invalidation[] = []
   #waitingBytes = 0
-  /** Called after the next report. */
+  /** Callbacks to run when the next report is confirmed. */
   #ready: (() => void)[] = []
-  /** The next beat, or the time limit of the report in progress. */
+  /** The timer of the next heartbeat, or of the time limit of the report in progress. */
   #timer: Timer | null = null
   #state: 'idle' | 'reporting' | 'ended' = 'idle'
 
@@ -201,7 +210,10 @@ class Link implements ReceiverLink {
     })
   }
 
-  /** The receivers may still be connected, and would miss changes of what these clients read. */
+  /**
+   * Ends the link and closes its tracked clients. Their receivers may still be connected, and would
+   * miss the invalidations for what these clients read.
+   */
   #end(): void {
     this.#state = 'ended'
     this.#timer?.cancel()

@@ -46,7 +46,10 @@ export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
 
 /** Operations of the connection that commands use. */
 export interface SessionControl extends Receiver {
-  /** For the command in progress. The single operations of the pipeline have their own. */
+  /**
+   * Reserves client memory for the reply of the command in progress. The single operations of the
+   * pipeline have their own.
+   */
   readonly room: ResponseRoom | null
   /** Starts a transaction: the next commands are queued. */
   multi(): void
@@ -56,7 +59,7 @@ export interface SessionControl extends Receiver {
   discard(): void
   readonly inTransaction: boolean
   readonly queued: number
-  /** The client waits for a command that blocks on purpose. */
+  /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
   readonly blocked: boolean
   /**
    * Ends a command that waits for its keys with an error, or as after its timeout. Returns false if
@@ -65,13 +68,13 @@ export interface SessionControl extends Receiver {
   unblock(how: 'timeout' | 'error'): boolean
   /** Closes the connection after the pending replies were sent. No further command is executed. */
   end(): void
-  /** The server has closed its side, so `send` has no effect. */
+  /** True once the server has closed its side of the connection. `send` then has no effect. */
   readonly ended: boolean
   /** Closes the connection at once. */
   destroy(): void
   /** Closes the connection after an exception in the code of a command. */
   fail(error: unknown): void
-  /** Writes a message that is no reply. It is sent at the end of this event-loop turn. */
+  /** Writes a push message, which is not a reply. It is sent at the end of this event-loop turn. */
   send(write: (reply: ReplyWriter) => void): void
   /** Bytes of replies that the client has not read, and of input that was not executed. */
   readonly outputBytes: number
@@ -96,7 +99,7 @@ export interface InfoSection {
   readonly fields: readonly (readonly [name: string, value: string | number])[]
 }
 
-/** CLIENT PAUSE. `untilMs` is by `Clock.now`. */
+/** A pause of CLIENT PAUSE. `untilMs` is a time of `Clock.now`. */
 export interface Pause {
   readonly untilMs: number
   readonly writesOnly: boolean
@@ -111,7 +114,7 @@ export interface CommandTimes {
   readonly buckets: readonly number[]
 }
 
-/** EVAL and its variants. */
+/** A call of EVAL or one of its variants. */
 export interface ScriptCall {
   readonly session: Session
   /** The source, or the SHA-1 in hexadecimal digits. */
@@ -119,7 +122,7 @@ export interface ScriptCall {
   readonly isSha: boolean
   readonly keys: readonly Buffer[]
   readonly args: readonly Buffer[]
-  /** EVAL_RO and EVALSHA_RO: commands that write fail. */
+  /** True for EVAL_RO and EVALSHA_RO, in which commands that write fail. */
   readonly readOnly: boolean
 }
 
@@ -131,22 +134,22 @@ export interface ScriptUnit {
   readonly spansSlots: boolean
   readonly time: RunTime
   /**
-   * Collects effects on other things than keys. Those of the run that counts follow its writes.
+   * Collects side effects such as PUBLISH. Those of the last attempt are executed after its writes.
    * `totalBytes` is the size of an effect and of all before it.
    */
   readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
 }
 
-/** A script with keys that has been found and may run. */
+/** A script with keys that was found in the script cache and has passed the checks of its flags. */
 export interface PreparedScript {
   readonly readOnly: boolean
-  /** Returns the reply in RESP. */
+  /** Runs the script in an atomic unit, and returns its reply in RESP. */
   run(unit: ScriptUnit): Buffer
-  /** The script and its arguments, without its keys, for another member. */
+  /** Encodes the script and its arguments, without its keys, for another member. */
   encode(): Buffer
 }
 
-/** What the script commands need. */
+/** The operations behind EVAL, EVALSHA and SCRIPT. */
 export interface Scripts {
   /**
    * Runs a script. `done` gets its reply in RESP or the text of the server's error, during this
@@ -154,8 +157,8 @@ export interface Scripts {
    */
   run(call: ScriptCall, done: (reply: Buffer | string) => void): void
   /**
-   * For a script with keys in a transaction. `done` gets the script or an error text, during this
-   * call or later. Throws `ReplyError` if the script cannot be compiled.
+   * Prepares a script with keys for a transaction. `done` gets the script or an error text, during
+   * this call or later. Throws `ReplyError` if the script cannot be compiled.
    */
   prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void
   /**
@@ -163,15 +166,15 @@ export interface Scripts {
    * be compiled or there is no room.
    */
   load(body: Buffer, session: Session, done: (sha: string) => void): void
-  /** Whether any member knows the scripts. */
+  /** Tells `done` for each SHA-1 whether any member has the script. */
   exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void
   /** Removes all scripts from all members. */
   flush(done: () => void): void
 }
 
-/** The data on disk: BGSAVE and LASTSAVE. */
+/** The snapshots in the data directory, for BGSAVE and LASTSAVE. */
 export interface Snapshots {
-  /** Returns false if a snapshot is being written. */
+  /** Starts a snapshot. Returns false if one is already being written. */
   beginSnapshot(): boolean
   /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
   stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }
@@ -193,7 +196,7 @@ export interface RespServerState {
   readonly scripts: Scripts
   readonly sessions: ReadonlyMap<number, Session>
   readonly settings: RedisSettings
-  /** `null`: the member has no data directory. */
+  /** `null` if the member has no data directory. */
   readonly snapshots: Snapshots | null
   /** Calls `done` with the report of TOP for the whole cluster. */
   readonly top: (done: (report: object) => void) => void
@@ -203,7 +206,7 @@ export interface RespServerState {
    */
   readonly cluster: boolean
   readonly pause: Pause | null
-  /** Whether Pub/Sub waits for the subscribers of a stopping member. */
+  /** Holds back Pub/Sub commands while the subscribers of a stopping member reconnect. */
   readonly handover: Pick<SubscriberHandover, 'isHolding' | 'whenSubscribed'>
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
@@ -221,20 +224,20 @@ export class Session implements Requester, ErrorCounter {
   /** `host:port` of the client, and of this member. */
   readonly address: string
   readonly localAddress: string
-  /** By `Clock.now`. */
+  /** When the connection was accepted, by `Clock.now`. */
   readonly createdAtMs: number
   readonly server: RespServerState
   readonly control: SessionControl
   /** Measures the command in progress. The single operations of the pipeline have their own. */
   readonly timing: Timing
-  /** The client runs on this machine. */
+  /** True if the client runs on the same machine as this member. */
   readonly local: boolean
-  /** `null`: the client has to log in. */
+  /** The user of the connection. `null` if the client has to log in first. */
   user: User | null
-  /** The client has sent a password. */
+  /** True if the client has logged in with a password or a certificate, and is not anonymous. */
   loggedIn = false
   lastActiveMs: number
-  /** The client has closed its side of the connection. */
+  /** True once the client has closed its side of the connection, or the connection is destroyed. */
   gone = false
   name = ''
   libName = ''
@@ -254,7 +257,9 @@ export class Session implements Requester, ErrorCounter {
    */
   asking = false
   replyMode: ReplyMode = 'on'
-  /** The client publishes a message. If it gets the message too, the reply comes first. */
+  /**
+   * True while PUBLISH is executed. If the client gets its own message, the reply is sent first.
+   */
   publishing = false
   /**
    * The client gets a notification before the member closes the connection (CLIENT
@@ -262,18 +267,18 @@ export class Session implements Requester, ErrorCounter {
    */
   hearsMoves = false
   protocol: 2 | 3 = 2
-  /** The selected database and its number. */
+  /** The cache of the selected database. `database` is its number. */
   cache: Cache
   database = 0
-  /** `client|kill` for a subcommand; empty before the first command. */
+  /** The name of the last command, such as `client|kill`. Empty before the first command. */
   lastCommand = ''
-  /** The command whose reply is being written. `null` if the client has named no known one. */
+  /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
   answering: { readonly name: string } | null = null
   commands = 0
   watches: Watch[] = []
-  /** The keys that a WATCH in progress has not asked for yet. */
+  /** The keys of a WATCH in progress whose versions were not requested yet. */
   keysToWatch: Buffer[] = []
-  /** The memory of a WATCH that waits for other members. */
+  /** Bytes of the keys of a WATCH in progress whose versions have not arrived. */
   #expectedBytes = 0
   /** The lengths of the watched keys, and of the names of all subscriptions. */
   #watchedBytes = 0
@@ -286,7 +291,8 @@ export class Session implements Requester, ErrorCounter {
   /** The cluster's `turnMs` at the first write that no WAIT has covered, if any. */
   unconfirmedSince: number | null = null
   /**
-   * `unconfirmedSince` of the last WAIT, if no replica confirmed it. The next write resets it.
+   * `unconfirmedSince` at the last WAIT, if no replica confirmed the writes. The next write resets
+   * this field.
    */
   askedSince: number | null = null
   /** `null` unless CLIENT TRACKING is on. */
@@ -295,7 +301,7 @@ export class Session implements Requester, ErrorCounter {
   readonly channels = new Set<string>()
   readonly shardChannels = new Set<string>()
   readonly patterns = new Set<string>()
-  /** For the callbacks of commands. */
+  /** Wraps the callbacks of commands, so that an exception in one closes only this connection. */
   readonly barrier = new FaultBarrier((error) => this.control.fail(error))
   #guardedCache: Cache | null = null
   #guardedClock: Clock | null = null
@@ -327,7 +333,7 @@ export class Session implements Requester, ErrorCounter {
     this.lastActiveMs = this.createdAtMs
   }
 
-  /** `cache` behind the barrier, for commands that are not on a hot path. */
+  /** `cache` with its callbacks wrapped by `barrier`, for commands that are not on a hot path. */
   get guardedCache(): Cache {
     this.#guardedCache ??= this.barrier.cache(this.cache)
     return this.#guardedCache
@@ -341,13 +347,13 @@ export class Session implements Requester, ErrorCounter {
     return this.watches.length > 0 || this.tracking !== null ? 0 : this.maxStaleMs
   }
 
-  /** The clock behind the barrier. */
+  /** The server's clock, with its callbacks wrapped by `barrier`. */
   get clock(): Clock {
     this.#guardedClock ??= this.barrier.clock(this.server.clock)
     return this.#guardedClock
   }
 
-  /** For the log of logins and refusals. */
+  /** Identifies the client in the log of logins and refusals. */
   get client(): LoggedClient {
     return { protocol: this.via, address: this.address }
   }
@@ -399,7 +405,7 @@ export class Session implements Requester, ErrorCounter {
     this.database = database
   }
 
-  /** Call this before a write starts. */
+  /** Call this before a write starts. It records the time from which WAIT must confirm writes. */
   writes(cache: Pick<Cache, 'cluster'>): void {
     if (this.unconfirmedSince !== null) return
     this.unconfirmedSince = cache.cluster.turnMs
@@ -416,7 +422,7 @@ export class Session implements Requester, ErrorCounter {
     if (!this.hearsMoves || closesAtMs === null) return
     const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
     this.control.send((reply) => {
-      // A push message in RESP2 too. An array would be taken for the reply to a command.
+      // Send a push message even in RESP2: an array would be taken for the reply to a command.
       reply.protocol = 3
       reply.push(4)
       reply.protocol = this.protocol
@@ -433,7 +439,7 @@ export class Session implements Requester, ErrorCounter {
     this.#expectedBytes = keys.reduce((bytes, key) => bytes + NAME_BYTES + key.length, 0)
   }
 
-  /** Adds the version of one of the expected keys. */
+  /** Records the version of a key that was passed to `expectWatches`. */
   watch(watch: Watch): void {
     if (this.watches.length === 0) this.#watchedBytes = 0
     this.#expectedBytes -= NAME_BYTES + watch.key.length

@@ -17,7 +17,7 @@ export const HOLD_MS = 500
 const POLL_MS = 10
 /** Above this size, the queued messages are sent although subscribers are still missing. */
 export const MAX_QUEUED_BYTES = 4 * 1024 * 1024
-/** The objects that a queued message keeps alive. */
+/** Estimated memory of the objects that a queued message keeps alive. */
 const MESSAGE_OVERHEAD_BYTES = 1024
 
 const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, void> = {
@@ -27,11 +27,11 @@ const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, voi
 }
 const COUNT: MemberCall<void, number> = { kind: CallKind.Subscriptions, request: nothing, response: u32 }
 
-/** The clients of this member. */
+/** What the handover needs to know about the clients of this member. */
 export interface Subscribers {
-  /** The number of their subscriptions of all kinds. */
+  /** Returns the number of subscriptions of all clients, of all kinds. */
   count(): number
-  /** Lets the commands run that were held back. */
+  /** Resumes the commands that were held back. */
   resume(): void
 }
 
@@ -40,7 +40,9 @@ export class SubscriberHandover {
   readonly #self: string
   readonly #clock: Clock
   readonly #subscribers: Subscribers
-  /** By stopping member. */
+  /**
+   * For each stopping member that has asked to hold back messages, the timer that ends the hold.
+   */
   readonly #holds = new Map<string, Timer>()
   readonly #queue: (() => void)[] = []
   #queuedBytes = 0
@@ -66,7 +68,7 @@ export class SubscriberHandover {
     }
     this.#queue.push(send)
     this.#queuedBytes += bytes + MESSAGE_OVERHEAD_BYTES
-    // Not within the script, whose commands share a reply buffer.
+    // Send later: the caller may be a script, whose commands share one reply buffer.
     if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.sendQueue())
   }
 
@@ -77,8 +79,8 @@ export class SubscriberHandover {
   }
 
   /**
-   * Calls `disconnect`, which ends the subscriptions of this member, and later `done`. Calls each
-   * once, within `HOLD_MS`.
+   * Hands over the subscribers of this member. Calls `disconnect`, which ends their subscriptions,
+   * and then `done`. Each is called once, within `HOLD_MS`.
    */
   run(disconnect: () => void, done: () => void): void {
     const cluster = this.#cluster
@@ -101,7 +103,7 @@ export class SubscriberHandover {
     const awaitCount = (wanted: number): void =>
       count((elsewhere) => (elsewhere >= wanted ? finish() : this.#clock.after(POLL_MS, () => awaitCount(wanted))))
     const deadline = this.#clock.after(HOLD_MS, finish)
-    // Messages that were on their way arrive during the count.
+    // Count before disconnecting. Messages in flight arrive during this round trip.
     tell(true, () =>
       count((elsewhere) => {
         const total = elsewhere + this.#subscribers.count()

@@ -20,7 +20,7 @@ const MAX_REPORT_BYTES = 16 * 1024 * 1024
 
 export interface NameQuery {
   readonly kind: ChannelKind | 'pattern'
-  /** Only names that match this. */
+  /** A glob pattern that the names must match. `null` for all names. */
   readonly matching: Buffer | null
 }
 
@@ -29,13 +29,16 @@ interface CountQuery {
   readonly channels: readonly Buffer[]
 }
 
-/** The number of subscribers of each channel. */
+/** The call that asks a member for the number of its subscribers of each channel. */
 const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
   kind: CallKind.Subscribers,
   request: struct({ kind: oneOf(['channel', 'shard'] as const), channels: list(u32, block) }),
   response: list(u32, u32),
 }
-/** The names with subscribers, as blocks. `null` if they are over the limit. */
+/**
+ * The call that asks a member for its subscribed channels or patterns, each encoded as a block. The
+ * response is `null` if they exceed `MAX_REPORT_BYTES`.
+ */
 const NAMES: MemberCall<NameQuery, Buffer | null> = {
   kind: CallKind.SubscribedNames,
   request: struct({ kind: oneOf(['channel', 'shard', 'pattern'] as const), matching: nullable(block) }),
@@ -64,7 +67,7 @@ export class SubscriptionReports {
     })
   }
 
-  /** The number of subscribers of each channel. `members`: the others to ask. */
+  /** Counts the subscribers of each channel, at this member and at `members`. */
   subscribers(query: CountQuery, members: readonly string[], done: Done<readonly number[]>): void {
     const sum = (reports: readonly (readonly number[])[]): number[] =>
       this.#subscribersHere(query).map((here, i) => reports.reduce((all, counts) => all + (counts[i] ?? 0), here))
@@ -72,8 +75,8 @@ export class SubscriptionReports {
   }
 
   /**
-   * The names with subscribers, as latin1, each once. The caller reads them in time slices. So
-   * there is a `null` for each name that was skipped.
+   * Lists the subscribed channels or patterns of this member and of `members`, as latin1, each
+   * once. A skipped name yields `null`, so that the caller can check its time slice.
    */
   names(query: NameQuery, members: readonly string[], done: Done<Iterable<string | null>>): void {
     this.#cluster.ask(members, NAMES, query, (error, reports) => {

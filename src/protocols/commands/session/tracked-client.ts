@@ -10,15 +10,17 @@ import type { User } from '../../../access/index.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 
 export interface TrackingOptions {
-  /** The client that gets the messages. 0: this one. */
+  /**
+   * The ID of the client that gets the invalidations (REDIRECT). 0 for the tracked client itself.
+   */
   readonly redirect: number
-  /** Messages for all keys with certain prefixes, instead of the keys that the client has read. */
+  /** BCAST: report all keys with certain prefixes, instead of the keys that the client has read. */
   readonly broadcast: boolean
-  /** Only keys that are read after CLIENT CACHING YES. */
+  /** OPTIN: track only keys that are read after CLIENT CACHING YES. */
   readonly optIn: boolean
-  /** All keys except those that are read after CLIENT CACHING NO. */
+  /** OPTOUT: track all keys except those that are read after CLIENT CACHING NO. */
   readonly optOut: boolean
-  /** No messages for changes by the client itself. */
+  /** NOLOOP: do not report changes that the client itself has made. */
   readonly noLoop: boolean
 }
 
@@ -34,11 +36,11 @@ export interface TrackedSession {
   tracking: TrackedClient | null
 }
 
-/** A command whose reply the client may keep. */
+/** A command in progress whose reply the client may store in its own cache. */
 export interface TrackedRead {
-  /** As latin1 strings. */
+  /** The keys that the command reads, as latin1 strings. */
   readonly keys: Set<string>
-  /** Those that have changed since the command began. */
+  /** The keys among `keys` that have changed since the command began. */
   readonly changed: Set<string>
 }
 
@@ -47,7 +49,7 @@ interface KeyTable {
   remember(key: string, client: TrackedClient): void
 }
 
-/** The way to a receiver at another member. See `remote-receivers.ts`. */
+/** Sends invalidations to a REDIRECT target at another member. See `remote-receivers.ts`. */
 export interface ReceiverLink {
   send(client: TrackedClient, keys: readonly string[] | null): void
   detach(client: TrackedClient): void
@@ -59,15 +61,15 @@ export class TrackedClient {
   readonly session: TrackedSession
   options: TrackingOptions
   readonly prefixes = new Set<string>()
-  /** CLIENT CACHING was sent: the next command or transaction is an exception. */
+  /** True after CLIENT CACHING: OPTIN or OPTOUT is reversed for the next command or transaction. */
   caching = false
-  /** The client that was to get the messages has gone, or has another user now. */
+  /** True if the REDIRECT target has disconnected, or has another user now. */
   isRedirectBroken = false
   /** Set if the client that gets the messages is at another member. */
   link: ReceiverLink | null = null
   readonly #table: KeyTable
   readonly #reads = new Set<TrackedRead>()
-  /** The present command. */
+  /** The read of the command that began last. `null` if that command is not tracked. */
   #current: TrackedRead | null = null
 
   constructor(session: TrackedSession, options: TrackingOptions, table: KeyTable) {
@@ -76,32 +78,32 @@ export class TrackedClient {
     this.#table = table
   }
 
-  /** Whether the client may keep what it reads now. */
+  /** Whether the reads of the next command are tracked, given OPTIN, OPTOUT and CLIENT CACHING. */
   get keepsReplies(): boolean {
     const { optIn, optOut } = this.options
     return optIn ? this.caching : !(optOut && this.caching)
   }
 
-  /** Identifies the client in reports of changes, if it does not want to hear of its own. */
+  /** With NOLOOP, identifies the client in the reports of its own changes. Otherwise empty. */
   get origin(): string {
     return this.options.noLoop ? `${this.session.cache.topology.self} ${this.session.id}` : ''
   }
 
-  /** A command begins. Returns `null` if the client keeps nothing of its reply. */
+  /** Starts the tracked read of a command. Returns `null` if the command is not tracked. */
   begin(): TrackedRead | null {
     this.#current = this.keepsReplies ? { keys: new Set(), changed: new Set() } : null
     if (this.#current !== null) this.#reads.add(this.#current)
     return this.#current
   }
 
-  /** The present command reads a key, a latin1 string. */
+  /** Records that the current command reads a key, given as a latin1 string. */
   remember(key: string): void {
     if (this.#current === null) return
     this.#current.keys.add(key)
     if (!this.options.broadcast) this.#table.remember(key, this)
   }
 
-  /** The reply was written. */
+  /** Call this after the reply was written. Repeats the invalidations that overtook the reply. */
   end(read: TrackedRead): void {
     this.#reads.delete(read)
     if (read.changed.size > 0) this.#send([...read.changed])
@@ -119,12 +121,15 @@ export class TrackedClient {
     return user !== null && (user.readsAllKeys || user.mayRead(Buffer.from(key, 'latin1')))
   }
 
-  /** The connection closes. Nobody will report changes of what it has read. */
+  /**
+   * Call this when the connection closes. The REDIRECT target is told to drop all values, because
+   * nobody will report their changes.
+   */
   close(): void {
     if (this.options.redirect !== 0) this.#send(null)
   }
 
-  /** The member of the receiver could not deliver a message, or is lost. */
+  /** Marks the redirection as broken: the target's member could not deliver, or is unreachable. */
   loseReceiver(): void {
     if (!this.isRedirectBroken) this.#reportBroken()
   }
@@ -132,7 +137,7 @@ export class TrackedClient {
   #send(changed: readonly string[] | null): void {
     const { session, link } = this
     const { redirect } = this.options
-    // The client must still drop its copy of a key that its user may no longer read.
+    // If the user may no longer read a key, hide its name and invalidate all keys instead.
     const keys = changed?.every((key) => this.mayKnow(key)) ? changed : null
     if (link !== null) link.send(this, keys)
     else if (redirect === 0) {
@@ -146,7 +151,9 @@ export class TrackedClient {
   }
 }
 
-/** A client may send its invalidations only to a connection with the same result. */
+/**
+ * Returns the name of the session's user. REDIRECT requires both connections to have the same one.
+ */
 export function userOf({ user }: TrackedSession): string {
   return user?.name ?? ''
 }
