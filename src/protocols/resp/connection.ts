@@ -34,7 +34,7 @@ import { WaitingInput } from '../connections/waiting-input.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
 
-/** Counters of all connections of the server. */
+/** Counters that all connections of the server share. */
 export interface RespCounters {
   bytesIn: number
   bytesOut: number
@@ -51,7 +51,7 @@ export interface ConnectionContext extends CommandContext {
   readonly counters: RespCounters
   readonly parserLimits: ParserLimits
   readonly clientMemory: ClientMemory
-  /** 0: no idle timeout. */
+  /** Returns the time after which an idle connection is closed. 0: never. */
   readonly idleTimeoutMs: () => number
   /** Called when the connection is closed. */
   readonly left: (connection: Connection) => void
@@ -62,7 +62,10 @@ const MAX_UNAUTHENTICATED_INPUT_BYTES = 16 * 1024
 const UNAUTHENTICATED_IDLE_MS = 10_000
 /** While a command waits for earlier ones, the socket is read up to this amount of input. */
 const MAX_WAITING_INPUT_BYTES = 64 * 1024
-/** If more messages wait for a reply, they are sent before it. */
+/**
+ * Limit for the Pub/Sub messages that are held back until a reply is written. Above it, they are
+ * sent before the reply.
+ */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
 /** Minimum interval between two log messages about clients that send HTTP. */
@@ -80,29 +83,33 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly source: Parser
   readonly account: ClientAccount
   readonly room: Room
-  /** Input behind that of the parser. Empty unless execution has stopped. */
+  /** Input that has not reached the parser yet. Empty unless execution has stopped. */
   readonly #waitingInput = new WaitingInput()
   readonly #socket: Socket
   readonly #encrypted: boolean
   readonly #context: ConnectionContext
   readonly #dispatcher: Dispatcher
-  /** Borrowed from the pool while there is something to write. */
+  /** The reply buffer. It is borrowed from the pool while there is something to write. */
   #writer: ReplyWriter | null = null
   #state: State = 'open'
   #working = false
   #scheduled = false
-  /** The last command has ended outside of `#work`, so `sendReplies` cleans up after it. */
+  /**
+   * True if the last command has ended outside of `#work`, so `sendReplies` must clean up after it.
+   */
   #isAnswered = false
-  /** A parsed command waits for replies to earlier commands. */
+  /**
+   * True while a parsed command cannot start, for example because earlier commands are in progress.
+   */
   #commandWaiting = false
-  /** The client has not read enough of its replies. */
+  /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false
   /** The time slice ended before the input did. Execution continues in the next event-loop turn. */
   #yielded = false
   readonly #timeSlice: TimeSlice
   /**
-   * Messages that come after the reply to the command in progress: one that the client has
-   * published to itself, and those behind it.
+   * Pub/Sub messages that are held back until the command in progress has replied: one that the
+   * client has published to itself, and all later ones.
    */
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
@@ -121,11 +128,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   #partialCommand: number | null = null
   #partialSinceMs = 0
-  /** Bytes sent at the last check, to see whether the client reads. */
+  /** Bytes that the socket had sent at the last check, to see whether the client reads. */
   #sentBytes = 0
-  /** Bytes that `take` has got. */
+  /** Total bytes that the reply writer has passed to `take`. */
   #takenBytes = 0
-  /** Bytes of messages, which no command has asked for, since the client last had read all. */
+  /** Bytes of push messages that were written since the socket last had no unsent output. */
   #pushedBytes = 0
 
   constructor(id: number, accepted: Socket, context: ConnectionContext) {
@@ -153,7 +160,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
-    // 'close' follows every error.
+    // Errors need no handling, because 'close' follows each of them.
     socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
   }
@@ -186,7 +193,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.source.pendingBytes + this.#waitingInput.bytes + (this.#working ? this.source.commandBytes : 0)
   }
 
-  /** No command is in progress, incomplete or waiting, or the client waits for its keys. */
+  /**
+   * True if the connection can be closed without losing a reply: it has no unsent output, and
+   * either no command is pending or the client is blocked on keys.
+   */
   get quiet(): boolean {
     const isIdle = this.#dispatcher.idle && !this.#commandWaiting && !this.source.partial
     return (isIdle || this.#dispatcher.waitsForKeys) && this.outputBytes === 0
@@ -225,7 +235,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   send(write: (reply: ReplyWriter) => void): void {
     if (this.ended) return
-    // The caller is the cache or the request of another client.
+    // Catch exceptions, because the caller is the cache or the request of another client.
     try {
       const reply = this.reply()
       const start = this.#takenBytes + reply.length
@@ -240,14 +250,16 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   replied(room: Room): void {
     if (!room.isTaken) return
-    // The account counts only what the socket has got.
+    // Flush a long reply before its reservation ends, because the memory account counts only bytes
+    // that the socket has got.
     if (room.bytes > SLAB_BYTES || (this.#writer?.length ?? 0) > SLAB_BYTES) this.#writer?.flush()
     room.release()
   }
 
   proceed(): void {
     if (this.#working) return
-    // Most clients send nothing before they have the reply, which leaves at the end of the turn.
+    // Skip `#work` if there is no input. Most clients wait for the reply, which is sent at the end
+    // of the event-loop turn.
     const hasInput = this.#commandWaiting || this.inputBytes > 0 || this.#inputEnded
     const isQueued = this.#writer !== null && this.#writer.length <= SLAB_BYTES && this.#heldMessages.length === 0
     if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) this.#isAnswered = true
@@ -256,7 +268,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   end(): void {
     if (this.ended) return
-    // As in Redis. Workers connect again after a closed connection, but exit after an error.
+    // End a blocked command without an error, as Redis does. Queue workers reconnect after a closed
+    // connection, but exit after an error.
     this.#dispatcher.unblock('closed')
     this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
@@ -266,7 +279,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   destroy(): void {
-    // Replies that wait for the end of the turn may confirm writes.
+    // Send the buffered replies first, because they may acknowledge writes.
     if (!this.#working) this.#writer?.flush()
     this.#state = 'closed'
     this.session.gone = true
@@ -332,7 +345,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   evict(reason: string): void {
     if (this.#state === 'closed') return
-    // A client that does not read its replies would not read this one either.
+    // Send no error if the client has unread replies, or a command is in progress.
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
   }
@@ -356,13 +369,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const earlier = session.user
     const mayStay = session.renewUser()
     const hasLost = earlier !== null && session.user?.covers(earlier) !== true
-    // ACL LOAD is the change itself.
+    // Keep the client that is executing ACL LOAD, so that it gets the reply to its own change.
     if (hasLost && !this.#dispatcher.idle && session.lastCommand !== 'acl|load') this.destroy()
     else if (mayStay) this.#dispatcher.refresh()
     else this.end()
   }
 
-  /** Continues after CLIENT PAUSE. */
+  /** Retries the waiting command after CLIENT PAUSE or a subscriber handover has ended. */
   wake(): void {
     if (this.#commandWaiting) this.proceed()
   }
@@ -420,20 +433,20 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const isFree = end > SLAB_BYTES ? this.#writePooled(buffer, end) : this.#write(buffer, end)
     if (this.#unsentBytes > 0) {
       if (socket.writableNeedDrain) this.#throttled = true
-      // Reported at once, because one message can be written to many subscribers in one event-loop
-      // turn.
+      // Report the memory at once, because one message can be written to many subscribers in one
+      // event-loop turn.
       this.#reportMemory()
     } else this.#pushedBytes = 0
     return isFree
   }
 
-  /** Returns whether the buffer may be overwritten at once. */
+  /** Writes to the socket. Returns whether the buffer may be overwritten at once. */
   #write(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
     const start = writeAtOnce(socket, buffer, 0, end)
     if (start === end) return true
-    // A write that has to wait is copied, so that a client that does not read occupies at most one
-    // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
+    // Copy a write that has to wait, so that a client that does not read occupies at most one reply
+    // buffer. Over TLS every write completes later, so it is always copied.
     const isCopied = socket.writableLength > 0 || this.#encrypted
     if (isCopied) socket.write(Buffer.from(buffer.subarray(start, end)))
     else socket.write(buffer.subarray(start, end))
@@ -441,7 +454,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Same as `#write` for a buffer from the buffer pool. If the write has to wait, it releases it.
+   * Same as `#write` for a buffer from the buffer pool. If the write has to wait, its callback
+   * returns the buffer to the pool.
    */
   #writePooled(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
@@ -543,8 +557,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Bytes that wait for the client. Every write over TLS ends in a later turn, and without an event
-   * if it is short, so short ones do not count.
+   * Bytes that wait for the client to read. Short writes over TLS do not count: they complete in a
+   * later event-loop turn, and no event tells when.
    */
   get #unsentBytes(): number {
     const { writableLength, writableNeedDrain } = this.#socket
@@ -602,7 +616,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()
   }
 
-  /** Returns false if the next command does not belong in a batch or has to wait. */
+  /**
+   * Executes the next commands as a batch. Returns false if the next command does not belong in a
+   * batch or has to wait.
+   */
   #executeBatch(): boolean {
     const end = this.#dispatcher.executeBatch(this.source)
     if (end >= 0) this.source.passed(end)
@@ -618,8 +635,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * A web page can make a browser send commands to the Redis port. Nothing after the HTTP header is
-   * executed.
+   * Closes a connection that has sent HTTP. A web page can make a browser send commands to the
+   * Redis port, so nothing after the HTTP header is executed.
    */
   #crossProtocol(): void {
     const { counters, server, logger } = this.#context
@@ -639,7 +656,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #closeIfDone(): void {
     if (!this.#dispatcher.idle || this.ended) return
     if (this.#state === 'ending') {
-      // The client may keep the connection open, and the arguments would keep their input.
+      // Release the input that the arguments refer to, because the client may stay connected.
       this.source.args.reset(NO_BYTES)
       this.session.answering = null
       this.reply().error(this.#finalError)
@@ -649,7 +666,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     }
   }
 
-  /** An empty or large buffer is returned at once, so that the next reply can reuse it. */
+  /**
+   * Sends the replies at the end of the event-loop turn. An empty or oversized buffer is handled at
+   * once, so that the next reply can reuse it.
+   */
   #flush(): void {
     const bytes = this.#writer?.length ?? 0
     if (this.ended || bytes === 0 || bytes > SLAB_BYTES) this.sendReplies()
@@ -658,9 +678,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Pauses reading while this member has work to do for the client. Unread replies are no reason to
-   * pause: a client that writes before it reads would wait forever. Neither is a wait for keys: a
-   * paused socket does not see its end, so a client that has left would still take an item.
+   * Pauses reading (backpressure) while this member has work to do for the client. Unread replies
+   * do not pause it, because a client that writes before it reads would wait forever. A blocked
+   * command does not either: a paused socket misses the disconnect, and the command would still pop
+   * an item.
    */
   #updateReading(): void {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
@@ -707,8 +728,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Frees the memory of a closed connection. The event of its socket comes only after all other
-   * connections have been read, and each of them may have taken the place of an evicted one.
+   * Frees the memory of a closed connection. This cannot wait for the socket's 'close' event, which
+   * comes only after all other connections have been read and may have filled the memory again.
    */
   #release(): void {
     this.#dropInput()
@@ -717,7 +738,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#stopMessages()
   }
 
-  /** The client no longer counts as a subscriber, even if it keeps its side open. */
+  /**
+   * Ends the subscriptions, MONITOR, tracking and watches, even if the client keeps its side open.
+   */
   #stopMessages(): void {
     const { trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)

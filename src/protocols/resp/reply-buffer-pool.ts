@@ -14,18 +14,21 @@ import { NOWHERE } from '../commands/execute/buffered-reply.ts'
 import { type Protocol, type ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
-/** More buffers exist only while more connections are writing. */
+/** The pool keeps this many buffers. More exist only while more connections are writing. */
 const MAX_SLABS = 64
 
 export interface BufferUser {
-  /** Sends the replies and returns the buffer, unless it has none or is writing to it. */
+  /**
+   * Sends the replies and returns the buffer to the pool. Does nothing if the connection has no
+   * buffer or is writing to it.
+   */
   sendReplies(): void
 }
 
 export class ReplyBufferPool {
   readonly #idle: ReplyWriter[] = []
   #slabs = 0
-  /** Those from `#sent` to `#queued` have replies to send. The array keeps its memory. */
+  /** The connections from index `#sent` to `#queued` have replies to send. The array is reused. */
   readonly #queue: (BufferUser | null)[] = []
   #sent = 0
   #queued = 0
@@ -49,7 +52,7 @@ export class ReplyBufferPool {
     this.#sendSoon()
   }
 
-  /** Returns a buffer, which must be empty. */
+  /** Puts a writer back into the pool. Its buffer must be empty. */
   giveBack(writer: ReplyWriter): void {
     writer.attach(NOWHERE, 2)
     if (this.#slabs > MAX_SLABS) this.#slabs--

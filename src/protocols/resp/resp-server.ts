@@ -2,8 +2,8 @@
  * RESP server: the Redis protocol, versions 2 and 3, over TCP.
  *
  * The server listens on two ports: one for standalone clients, one for cluster clients (see
- * redirects.ts). It accepts connections up to `maxClients`, closes idle and stuck ones, and counts.
- * `Connection` reads and executes the commands.
+ * redirects.ts). It accepts connections up to `maxClients`, closes idle and stuck ones, and keeps
+ * statistics. `Connection` reads and executes the commands.
  *
  * A member stops in two steps. `drain()` notifies the clients that asked for maintenance
  * notifications; the others are served as before, because the protocol has no way to ask a client
@@ -69,7 +69,7 @@ export interface RespServerOptions {
   readonly logger: Logger
   /** Version of Jackdaw. */
   readonly version: string
-  /** Further connections get an error and are closed. */
+  /** Limit for open connections. Further ones get an error and are closed. */
   readonly maxClients: number
   /** Connections without a command for this long are closed, except subscribers. 0: never. */
   readonly idleTimeoutMs: number
@@ -88,35 +88,44 @@ export interface RespServerOptions {
   readonly debugCommands: boolean
   /** The events that clients can subscribe to, as in Redis. Default: none. */
   readonly notifyKeyspaceEvents?: string
-  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  /**
+   * The log of slow and refused requests, which the protocol servers of a member share. Default: a
+   * log for this server alone.
+   */
   readonly requests?: RequestLog
   readonly observe: ObserveRespCommand
   /** Sections of INFO that come from other parts of the member. */
   readonly info: () => readonly InfoSection[]
   /** Seeds `math.random` of scripts. */
   readonly random: Random
-  /** Parameters of CONFIG other than `maxclients` and `timeout`. */
+  /**
+   * The CONFIG parameters of the rest of the member. `config-parameters.ts` adds those of the
+   * server.
+   */
   readonly settings: RedisSettings
-  /** Default: none. */
+  /** The snapshots on disk, for BGSAVE and LASTSAVE. Default: none. */
   readonly snapshots?: Snapshots | null
-  /** Default: TOP returns an empty object. */
+  /** Provides the report of TOP. Default: an empty object. */
   readonly top?: RespServerState['top']
 }
 
 const CHECK_MS = 1_000
 const TOO_MANY_CLIENTS = '-ERR max number of clients reached\r\n'
 const KEEP_ALIVE_DELAY_MS = 60_000
-/** Room for a key, the length lines and the options of a command. */
+/** Bytes that a command may need besides its key and value: its name, length lines and options. */
 const REQUEST_OVERHEAD_BYTES = 4096
 /** Connections are closed in this many steps, during the first half of the grace period. */
 const CLOSE_STEPS = 10
-/** A worker records a job that it has popped within this time, or loses it if that fails. */
+/**
+ * A stopping server spares a connection for this long after a blocking pop. A queue worker needs
+ * the connection to record the job that it has popped, or the job is lost.
+ */
 const AFTER_POP_MS = 1000
 /** Initial size of the buffer for replies that are discarded. */
 const NOWHERE_BYTES = 64 * 1024
 /** A longer message of `redis.log` is cut. */
 const MAX_SCRIPT_LOG_CHARS = 1024
-/** Further messages of a user in the same second are dropped. */
+/** Limit for the `redis.log` messages of one user in a second. Further ones are dropped. */
 const MAX_SCRIPT_LOG_LINES = 100
 const BACKLOG = 511
 const SOCKET_OPTIONS = {
@@ -239,7 +248,7 @@ export class RespServer {
     return this.#context
   }
 
-  /** Returns the port. Port 0 chooses a free one. Rejects if the port is in use. */
+  /** Starts listening and returns the port. Port 0 chooses a free one. Rejects if it is in use. */
   async listen(host: string, port: number): Promise<number> {
     const taken = await this.#listen(this.#server, host, port)
     this.#scheduleCheck()
@@ -370,7 +379,7 @@ export class RespServer {
       counters: this.#counters,
       parserLimits: {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
-        // The buffer of a command can have twice its size.
+        // Allow half of the limit, because the buffer of a command can have twice its size.
         maxPayloadBytes: Math.floor(clientMemory.limits.connectionBytes / 2) - maxKeyBytes - REQUEST_OVERHEAD_BYTES,
         maxRequestBytes: Math.max(maxRequestBytes, maxValueBytes + maxKeyBytes + REQUEST_OVERHEAD_BYTES),
       },
@@ -514,7 +523,10 @@ export class RespServer {
   }
 }
 
-/** A consumer that finds nothing still records its attempt. That must not start the next one. */
+/**
+ * Whether a change of a key should wake blocked clients. XREADGROUP writes to the stream even if it
+ * finds nothing, and that write must not trigger the next attempt.
+ */
 function mayAddItems(event: KeyEvent): boolean {
   return event.cause === 'set' && event !== keyEvent(EventCode.StreamDelivery)
 }

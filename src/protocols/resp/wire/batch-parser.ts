@@ -36,14 +36,14 @@ const G = 0x67
 const S = 0x73
 const T = 0x74
 
-/** `*2`, `$3` and `GET`, each with CR LF. */
+/** Length of the start of a GET or SET command: `*2`, `$3` and `GET`, each with CR LF. */
 const NAME_BYTES = 13
 /** The shortest argument is `$0` and an empty string, each with CR LF. */
 const LEAST_ARGUMENT_BYTES = 6
-/** Longer numbers are left to `Parser`. */
+/** A length with more digits ends the batch, and is left to `Parser`. */
 const MAX_DIGITS = 8
 
-/** Fills `run` with the requests at the start of `buffer[from, to)`, at most as many as fit. */
+/** Fills `batch` with the requests at the start of `buffer[from, to)`, at most as many as fit. */
 export function parseBatch(
   buffer: Buffer,
   from: number,

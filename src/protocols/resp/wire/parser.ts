@@ -34,9 +34,9 @@ export interface ParserLimits {
 /** Results of `next`. `NEEDS_MORE`: the input has no further complete command. */
 export const NEEDS_MORE = 0
 export const COMMAND = 1
-/** `error` has the text of the error, without `ERR`. */
+/** The input is not valid RESP. `error` has the text of the error, without `ERR`. */
 export const MALFORMED = 2
-/** An HTTP request. No command is called POST or `Host:`. */
+/** The input is an HTTP request: it has an inline command called POST or `Host:`. */
 export const CROSS_PROTOCOL = 3
 
 /**
@@ -55,7 +55,7 @@ const STAR = 0x2a
 const DOLLAR = 0x24
 const ZERO = 0x30
 const DASH = 0x2d
-/** Enough for every valid length, and exact in a double. */
+/** Limit for the digits of a length. It is enough for every valid length, and exact in a double. */
 const MAX_DIGITS = 15
 
 const INITIAL_CARRY_BYTES = 1024
@@ -68,7 +68,7 @@ const NEGATIVE = -1
 export class Parser {
   /** The command that `next` found. The owner may replace the object between two calls. */
   args = new Arguments()
-  /** Set with `MALFORMED`. */
+  /** The text of the protocol error after `next` has returned `MALFORMED`. */
   error = ''
   /** Error reply if the command that `next` found is over a limit. `args` is empty then. */
   refusal: string | null = null
@@ -82,7 +82,7 @@ export class Parser {
   #unreadStart = 0
   #position = 0
   #unreadEnd = 0
-  /** Whether `#input` is the parser's own buffer, with room behind `#unreadEnd`, or a chunk. */
+  /** True if `#input` is the parser's own buffer, to which further chunks can be appended. */
   #isCarried = false
   /** Whether `#input` is borrowed and may be overwritten after the call. */
   #isBorrowed = false
@@ -153,7 +153,8 @@ export class Parser {
   /** Keeps the bytes of the command found last valid for as long as something refers to them. */
   own(): void {
     const input = this.#input
-    // A short command after a large one must not turn the buffer of both into garbage.
+    // Copy a short command out of a pooled buffer, so that the buffer can return to the pool
+    // instead of becoming garbage.
     if (this.#isPooled && this.#unreadEnd - this.#commandStart < MIN_POOLED_BYTES) {
       this.#copyRest()
       buffers.release(input)
@@ -182,11 +183,11 @@ export class Parser {
   }
 
   /**
-   * Reads the commands at the start of the input into `run`, as far as they belong in a batch, and
-   * returns their number. They remain in the input until `passed` is called.
+   * Reads the commands at the start of the input into `batch`, as far as they belong in a batch,
+   * and returns their number. They remain in the input until `passed` is called.
    */
   readBatch(limits: BatchLimits, batch: RequestBatch, operations: OperationParser | null = null): number {
-    // `run` may still have the requests of another connection.
+    // The batch is shared, so it may still have the requests of another connection.
     batch.count = 0
     if (this.#missingArguments >= 0) return 0
     this.#commandStart = this.#unreadStart
@@ -301,7 +302,9 @@ export class Parser {
     return this.#skippedBytes > MAX_SKIPPED_BYTES ? this.#fail('invalid bulk length') : COMMAND
   }
 
-  /** Refuses an argument over `maxBulkBytes`, unless it is a payload within its own limit. */
+  /**
+   * Refuses an argument over `maxBulkBytes`, unless it is a RESTORE payload within its own limit.
+   */
   #checkLongArgument(length: number): void {
     const { maxBulkBytes, maxPayloadBytes = maxBulkBytes } = this.#limits
     if (this.args.count !== PAYLOAD_AT || !this.args.is(0, 'RESTORE'))
@@ -355,7 +358,7 @@ export class Parser {
     if (digits > MAX_DIGITS || (digits > 1 && input[first] === ZERO)) return INVALID
     if (at === end) return UNFINISHED
     if (input[at] !== CR || digits === 0 || (negative && value === 0)) return INVALID
-    // Redis does not check the byte after CR either.
+    // The byte after CR is not checked, as in Redis.
     if (at + 2 > end) return UNFINISHED
     this.#position = at + 2
     return negative ? NEGATIVE : value
@@ -436,7 +439,10 @@ export class Parser {
   }
 }
 
-/** A small buffer has its own memory, so that an idle connection does not keep a shared one. */
+/**
+ * Allocates an input buffer. A small one avoids Node's shared pool, so that an idle connection does
+ * not keep a whole slab of it alive.
+ */
 function allocate(bytes: number): Buffer {
   return bytes < MIN_POOLED_BYTES ? Buffer.allocUnsafeSlow(bytes) : buffers.take(bytes)
 }
