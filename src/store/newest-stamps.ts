@@ -4,7 +4,7 @@
  * nearly everything examines only the slots with recent writes.
  */
 
-import { Entry } from '../model/entry.ts'
+import type { Entry } from '../model/entry.ts'
 import { NO_VALUE, type RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { DATABASE_NUMBERS, databaseOf } from '../model/stored-key.ts'
@@ -12,23 +12,12 @@ import { tagStamp } from '../model/tags.ts'
 import { type Stamp, ZERO_STAMP } from '../model/version.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
-/** Takes about as long as storing `MAX_KEPT_ENTRIES` again. */
-const MAX_EXAMINED = 100_000
-
-/** A copy of an entry, and its access value. */
-interface KeptEntry {
-  readonly entry: Entry
-  readonly mark: number
-}
-
 export class NewestStamps {
   readonly #indexes: Indexes
   #ms = -1
   #counter = 0
   readonly #msIn = new Float64Array(DATABASE_NUMBERS).fill(-1)
   readonly #msOf = new Float64Array(SLOT_COUNT)
-  /** By slot: 1 if it may have entries outside database 0. */
-  readonly #isMixed = new Uint8Array(SLOT_COUNT)
   /** Stores what was read ahead, so that the compiler keeps the reads. */
   readonly #fetched = new Float64Array(1)
 
@@ -67,7 +56,6 @@ export class NewestStamps {
   note(slot: number, entry: Entry): void {
     const { key, keyStart, ms, counter } = entry
     const database = databaseOf(key, keyStart)
-    if (database !== 0) this.#isMixed[slot] = 1
     if (ms > (this.#msOf[slot] as number)) this.#msOf[slot] = ms
     if (ms > (this.#msIn[database] as number)) this.#msIn[database] = ms
     this.#raise(ms, counter)
@@ -94,36 +82,5 @@ export class NewestStamps {
     this.#counter = 0
     this.#msIn.fill(-1)
     this.#msOf.fill(0)
-    this.#isMixed.fill(0)
-  }
-
-  /**
-   * Copies of all visible entries. `null` if there are more than `mostEntries`, if their keys and
-   * values have more than `mostBytes`, or if too many entries would have to be examined.
-   */
-  copyVisible(mostEntries: number, mostBytes: number): KeptEntry[] | null {
-    const { tables, records, rules } = this.#indexes
-    const kept: KeptEntry[] = []
-    const entry = new Entry()
-    let bytes = 0
-    let examined = 0
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if ((this.#msOf[slot] as number) < rules.databaseMs(0) && this.#isMixed[slot] === 0) continue
-      examined += tables.count(slot)
-      if (examined > MAX_EXAMINED) return null
-      tables.visit(slot, 0, (_hash, address) => {
-        if (this.#indexes.isInvalidated(address)) return true
-        records.readInto(address, entry)
-        bytes += entry.bytes
-        if (kept.length >= mostEntries || bytes > mostBytes) {
-          bytes = Number.POSITIVE_INFINITY
-          return false
-        }
-        kept.push({ entry: entry.copy(), mark: records.lastAccessOf(address) })
-        return true
-      })
-      if (bytes > mostBytes) return null
-    }
-    return kept
   }
 }

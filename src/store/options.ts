@@ -117,16 +117,8 @@ export const SWEEP_SLICE_MS = 2
  */
 export const UNUSED_INDEX_MS = 3_600_000
 
-// Flushes and invalidations.
+// Invalidations.
 
-/**
- * If a flush leaves at most this many entries and bytes, and at most this part of all entries and
- * of the memory, these are copied, and the store is cleared. Otherwise the flushed entries are
- * removed in the background. Higher: requests wait longer for a flush.
- */
-export const MAX_KEPT_ENTRIES = 3000
-export const MAX_KEPT_BYTES = 8 * 1024 * 1024
-export const KEPT_SHARE = 1 / 8
 /**
  * With more rules for prefixes than the first number, the oldest are forgotten before their time.
  * With the second, no further prefix is accepted from clients. Higher: larger routing tables.

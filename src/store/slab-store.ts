@@ -57,9 +57,6 @@ import {
   GHOST_SHARE,
   GROWTH_BYTES_PER_STEP,
   HEADROOM_SHARE,
-  KEPT_SHARE,
-  MAX_KEPT_BYTES,
-  MAX_KEPT_ENTRIES,
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,
@@ -655,7 +652,7 @@ export class SlabStore implements Store {
     if (!this.#indexes.rules.raise(rule)) return false
     this.log?.invalidated(rule)
     this.#revision++
-    if (rule.scope === 'database') this.#flush(rule.database, nowMs)
+    if (rule.scope === 'database') this.#flush(rule.database)
     else if (this.#indexes.entries > 0) {
       this.#invisible.add(rule.prefix)
       this.#indexes.search.use(PREFIX_INDEX, nowMs)
@@ -847,27 +844,14 @@ export class SlabStore implements Store {
     return block
   }
 
-  #flush(database: number, nowMs: number): void {
+  #flush(database: number): void {
     if (this.#newest.areFlushed) {
       this.clear()
       return
     }
     if (!this.#newest.isUsed(database)) return
-    const mostEntries = Math.min(MAX_KEPT_ENTRIES, this.#indexes.entries * KEPT_SHARE)
-    const mostBytes = Math.min(MAX_KEPT_BYTES, this.#maxMemoryBytes * KEPT_SHARE)
-    const kept = database === 0 ? this.#newest.copyVisible(mostEntries, mostBytes) : null
-    if (kept === null) {
-      this.#invisible.add(prefixOfDatabase(database))
-      this.#indexes.recountFlushed(database, this.#newest.slotsAboveFlush(database))
-      return
-    }
-    this.clear()
-    // The limit may have been lowered since these entries were stored.
-    const limitBytes = this.#maxMemoryBytes
-    this.setMaxMemory(limitBytes + MAX_OVERDRAFT_BYTES)
-    this.#evictor.begin(nowMs, 0)
-    for (const { entry, mark } of kept) this.#putBack(entry, mark)
-    this.setMaxMemory(limitBytes)
+    this.#invisible.add(prefixOfDatabase(database))
+    this.#indexes.recountFlushed(database, this.#newest.slotsAboveFlush(database))
   }
 
   /**
@@ -950,15 +934,6 @@ export class SlabStore implements Store {
   /** An empty store releases its memory. */
   #clearIfEmpty(): void {
     if (this.#indexes.entries === 0) this.clear()
-  }
-
-  /** The store had room for this entry before. */
-  #putBack(entry: Entry, mark: number): void {
-    const slot = slotOf(entry.key, entry.keyStart, entry.keyEnd)
-    const hash = this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
-    const put = this.#insert(entry, slot, hash, this.#indexes.writers.acquire(entry.writer), mark)
-    assert(put, 'an entry finds no room in a store that is nearly empty')
-    this.#newest.note(slot, entry)
   }
 
   /**
