@@ -13,7 +13,7 @@ export { isCollection, ValueKind } from './item.ts'
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
 /** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
-export const INVALIDATED = 1
+const TAG_INVALIDATED = 1
 
 export class Entry extends Item {
   /** The key was deleted. The value is empty. */
@@ -51,6 +51,16 @@ export class Entry extends Item {
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)
+  }
+
+  /** Whether the entry counts as expired because one of its tags was invalidated. */
+  get isTagInvalidated(): boolean {
+    return this.expiresAtMs === TAG_INVALIDATED
+  }
+
+  markTagInvalidated(): this {
+    this.expiresAtMs = TAG_INVALIDATED
+    return this
   }
 
   /** Neither deleted nor expired at `nowMs` (since 1970). */

@@ -31,7 +31,7 @@ import {
   type Swim,
 } from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
-import { type Entry, INVALIDATED, NEVER } from '../model/entry.ts'
+import { type Entry, NEVER } from '../model/entry.ts'
 import { HybridClock } from '../model/hybrid-clock.ts'
 import { RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
@@ -516,7 +516,7 @@ export class Node {
     if (databaseOf(key, keyStart) === LEASES) return
     const hybrid = this.#hybrid
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
-    if (expiresAtMs === INVALIDATED) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
+    if (entry.isTagInvalidated) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
     else if (!tombstone && isExpired) this.#removed.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
     else if (!tombstone) this.#removed.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
     else this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)

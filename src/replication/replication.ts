@@ -11,7 +11,7 @@ import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { coalesced, untilNext } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
-import { type Entry, INVALIDATED } from '../model/entry.ts'
+import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { type ChangeListener, EventCode } from '../model/key-event.ts'
@@ -422,7 +422,7 @@ export class Replication {
   /** The store has removed an entry, as its primary or during a recovery. Replicas do the same. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
-    if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
+    if (!entry.tombstone && this.#changes.isObserved && !entry.isTagInvalidated)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     this.#replicas.writeDrop(entry, slot)
   }

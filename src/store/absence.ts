@@ -3,7 +3,7 @@
  * entry, the removed keys, the invalidation rules, and the loss of the key's slot.
  */
 
-import { Entry, INVALIDATED } from '../model/entry.ts'
+import { Entry } from '../model/entry.ts'
 import { laterRemoval, PRECISION_MS, type Removal } from '../model/removal-reason.ts'
 import { databaseOf } from '../model/stored-key.ts'
 import type { RemovedKeys } from './removed-keys.ts'
@@ -33,7 +33,7 @@ export function absenceOf(
   if (store.peek(key, 0, key.length, found)) {
     if (found.tombstone) return { reason: 'deleted', ms: found.ms }
     // The next sweep removes such an entry, so its tag was invalidated just now.
-    if (found.expiresAtMs === INVALIDATED) return { reason: 'invalidated', ms: nowMs }
+    if (found.isTagInvalidated) return { reason: 'invalidated', ms: nowMs }
     if (found.isExpired(physicalMs)) return { reason: 'expired', ms: found.expiresAtMs + leadMs }
   }
   const recorded = removed.find(key)

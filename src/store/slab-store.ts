@@ -24,7 +24,7 @@ import { NO_BYTES, startsWith } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
 import { AtomicUnit, MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
 import type { Delta } from '../model/delta.ts'
-import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
+import { Entry, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
@@ -964,9 +964,7 @@ export class SlabStore implements Store {
 
 /** The same version as an expired entry, which only its primary removes. */
 function endOf(entry: Entry): Entry {
-  const ended = entry.copy(false)
-  ended.expiresAtMs = INVALIDATED
-  return ended
+  return entry.copy(false).markTagInvalidated()
 }
 
 function arenaBytesFor(maxMemoryBytes: number): number {

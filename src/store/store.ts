@@ -405,7 +405,7 @@ export interface Store {
 
   /**
    * Adds rules for tags, and hides the entries that they cover at once. These entries, and those
-   * that arrive later, keep their version, lose their value and get the expiry `INVALIDATED`: some
+   * that arrive later, keep their version, lose their value and are `isTagInvalidated`: some
    * hundred now, the others in the next calls of `sweep`.
    */
   invalidateTags(rules: readonly TagRule[], nowMs: number): void

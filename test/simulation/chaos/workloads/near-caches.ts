@@ -6,7 +6,7 @@
 
 import { SILENT } from '../../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
-import { Entry, INVALIDATED } from '../../../../src/model/entry.ts'
+import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { Arguments } from '../../../../src/protocols/commands/arguments.ts'
 import { CommandStats } from '../../../../src/protocols/commands/execute/command-stats.ts'
@@ -333,11 +333,7 @@ export function replyOf({ instances }: Cluster, { name, node, clock }: Instance,
   const owner = route === null ? undefined : instances.get(route === 'here' ? name : route)
   if (owner === undefined || owner.clock.paused || !owner.node.internals.replication.executes(slot)) return null
   const entry = new Entry()
-  if (
-    !owner.node.internals.store.peek(key, 0, key.length, entry) ||
-    entry.tombstone ||
-    entry.expiresAtMs === INVALIDATED
-  )
+  if (!owner.node.internals.store.peek(key, 0, key.length, entry) || entry.tombstone || entry.isTagInvalidated)
     return NONE
   return `$${entry.valueEnd - entry.valueStart}\r\n${entry.valueBytes()}\r\n`
 }
