@@ -2,9 +2,11 @@
  * Local database: a database that is not sharded, at its primary. An atomic request cannot wait for
  * other members or later turns, so it uses this for the commands on all keys.
  */
+
 import { Entry } from '../model/entry.ts'
 import { UNSHARDED_SLOT } from '../model/slot.ts'
 import { clientKey } from '../model/stored-key.ts'
+import { INDEX_STEPS } from '../store/index.ts'
 import type { LocalKeys } from './cache.ts'
 import type { Context } from './context.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'

@@ -160,7 +160,5 @@ export const BUFFERED_SLOTS = 4
  * its side and still read the response. Higher: an abandoned write may replace a later one.
  */
 export const HALF_CLOSE_MS = 200
-/** Number of entries that one turn adds to a search index, which takes about 1 ms. */
-export const INDEX_STEPS = 512
 /** While a member builds a search index, it responds after this time, and is asked again. */
 export const INDEX_WAIT_MS = 200

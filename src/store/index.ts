@@ -5,7 +5,7 @@ import type { Store, StoreOptions } from './store.ts'
 
 export { absenceOf } from './absence.ts'
 export { Maintenance } from './maintenance.ts'
-export { EVICTION_SAMPLES } from './options.ts'
+export { EVICTION_SAMPLES, INDEX_STEPS } from './options.ts'
 export { RemovedKeys } from './removed-keys.ts'
 export type {
   ApplyOutcome,

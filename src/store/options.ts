@@ -116,6 +116,8 @@ export const SWEEP_SLICE_MS = 2
  * after a search. Lower: rare searches wait for their index more often.
  */
 export const UNUSED_INDEX_MS = 3_600_000
+/** Number of entries that one step adds to a search index, which takes about 1 ms. */
+export const INDEX_STEPS = 512
 
 // Invalidations.
 

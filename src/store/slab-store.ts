@@ -25,6 +25,7 @@ import type { Random } from '../lib/random.ts'
 import { AtomicUnit, MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, NEVER } from '../model/entry.ts'
+import { MAX_KEY_BYTES } from '../model/entry-codec.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
@@ -48,7 +49,7 @@ import { KeySearch } from './indexes/key-search.ts'
 import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { PREFIX_INDEX, SUFFIX_INDEX } from './indexes/search-indexes.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
+import { MAX_VALUE_BYTES } from './memory/record-layout.ts'
 import { UNIT_BYTES } from './memory/segments.ts'
 import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
@@ -57,6 +58,7 @@ import {
   GHOST_SHARE,
   GROWTH_BYTES_PER_STEP,
   HEADROOM_SHARE,
+  INDEX_STEPS,
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,
@@ -94,9 +96,6 @@ const MIN_OWN_USE = 7 / 8
 
 /** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
 const TAG_STEPS = 256
-
-/** Number of entries that are added to an index together. Their keys fit into the CPU's cache. */
-const BUILD_STEPS = 512
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
@@ -506,7 +505,7 @@ export class SlabStore implements Store {
     maxSteps: number,
     visit: (entry: Entry, slot: number) => boolean,
   ): Buffer | null {
-    while (!this.prepareSearch(query, nowMs, BUILD_STEPS));
+    while (!this.prepareSearch(query, nowMs, INDEX_STEPS));
     return this.#search.search(query, nowMs, maxSteps, visit)
   }
 

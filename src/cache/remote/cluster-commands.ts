@@ -12,12 +12,13 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
+import { INDEX_STEPS } from '../../store/index.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
-import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, INDEX_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
+import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
 import {
   CLOCK,
   type Clocks,

@@ -9,9 +9,10 @@
 
 import { compareBytes } from '../../lib/bytes.ts'
 import type { Entry } from '../../model/entry.ts'
+import { INDEX_STEPS } from '../../store/index.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { INDEX_STEPS, INDEX_WAIT_MS, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
+import { INDEX_WAIT_MS, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
 import { SCAN } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 

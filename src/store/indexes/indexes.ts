@@ -62,7 +62,7 @@ export class Indexes {
     this.arena = new Arena(arenaBytes, segmentBytes)
     this.records = new RecordLayout(this.arena, this.writers)
     this.tables = new SlotTables(this.arena, this.records)
-    this.search = new SearchIndexes(this.arena, this.records, this.tables)
+    this.search = new SearchIndexes(this.arena, this.records, this.tables, this)
     this.volatile = new ExpiryWheel(this.records, 0)
     this.tombstones = new ExpiryWheel(this.records, tombstoneMs)
     this.tags = new TagIndex(this.records, arenaBytes)

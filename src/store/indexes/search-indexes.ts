@@ -42,6 +42,7 @@ interface Part {
 export class SearchIndexes {
   /** The indexes that this member itself has used within `UNUSED_INDEX_MS`. */
   used = 0
+  readonly #store: { readonly entries: number }
   readonly #arena: Arena
   readonly #records: RecordLayout
   readonly #prefix: Part
@@ -51,9 +52,9 @@ export class SearchIndexes {
   #active: Part[] = []
   /** Addresses of unused leaves. Each one stores its position in this list. */
   readonly #spare: number[] = []
-  #entries = 0
 
-  constructor(arena: Arena, records: RecordLayout, tables: SlotTables) {
+  constructor(arena: Arena, records: RecordLayout, tables: SlotTables, store: { readonly entries: number }) {
+    this.#store = store
     this.#arena = arena
     this.#records = records
     const partOf = (bit: number): Part => {
@@ -140,12 +141,10 @@ export class SearchIndexes {
 
   /** Adds an entry with a new key. Its record must be complete. */
   insert(address: number, slot: number, hash: number): void {
-    this.#entries++
     for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) this.#insertInto(index, address)
   }
 
   remove(address: number, slot: number, hash: number): void {
-    this.#entries--
     for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) index.remove(address)
   }
 
@@ -166,11 +165,10 @@ export class SearchIndexes {
   clear(): void {
     for (const { index } of this.#parts) index.clear()
     this.#spare.length = 0
-    this.#entries = 0
   }
 
   get #wantedSpare(): number {
-    const missing = 2 * this.#entries - this.#prefix.index.entries - this.#suffix.index.entries
+    const missing = 2 * this.#store.entries - this.#prefix.index.entries - this.#suffix.index.entries
     return MIN_SPARE_LEAVES + Math.floor(missing / ENTRIES_PER_LEAF)
   }
 

@@ -19,7 +19,6 @@ import { SIZE_SHIFT } from './free-lists.ts'
 import { UNIT_BYTES } from './segments.ts'
 import type { WriterIds } from './writer-ids.ts'
 
-export const MAX_KEY_BYTES = 0xffff
 export const MAX_VALUE_BYTES = 2 ** 26 - 1
 
 const LAST_ACCESS = 1
