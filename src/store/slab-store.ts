@@ -50,7 +50,7 @@ import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { PREFIX_INDEX, SUFFIX_INDEX } from './indexes/search-indexes.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_VALUE_BYTES } from './memory/record-layout.ts'
-import { UNIT_BYTES } from './memory/segments.ts'
+import { GRANULE_BYTES } from './memory/segments.ts'
 import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
@@ -333,14 +333,14 @@ export class SlabStore implements Store {
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
     const isCopy = !this.#evictor.ownSlots.has(slot)
-    const oldBytes = old === 0 ? 0 : arena.sizeOf(old) * UNIT_BYTES + INDEX_BYTES
+    const oldBytes = old === 0 ? 0 : arena.sizeOf(old) * GRANULE_BYTES + INDEX_BYTES
     this.#evictor.begin(nowMs, old, isCopy)
     if (delta !== undefined && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
     const applied =
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
       this.growthBytes = this.#indexes.bytesFor(source) - oldBytes
-      if (old === 0) this.epochs.onInsert(this.growthBytes / UNIT_BYTES, arena.limitUnits, nowMs)
+      if (old === 0) this.epochs.onInsert(this.growthBytes / GRANULE_BYTES, arena.limitGranules, nowMs)
       this.#advisor.onWritten(hash)
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
@@ -349,7 +349,7 @@ export class SlabStore implements Store {
     writers.release(writer)
     this.#clearIfEmpty()
     const mayOverdraw =
-      isCopy || this.unit.admission === 'admitted' || this.#evictor.othersMayFree(records.unitsFor(source))
+      isCopy || this.unit.admission === 'admitted' || this.#evictor.othersMayFree(records.granulesFor(source))
     if (mayOverdraw && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta)
     if (old === 0) this.#evictor.remember(source, hash, mark, nowMs)
     return 'full'
@@ -357,7 +357,7 @@ export class SlabStore implements Store {
 
   /** Commands can come faster than the sweeps make room, so each one does its part of that work. */
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
-    this.#evictor.expect(address, Math.ceil(growthBytes / UNIT_BYTES), nowMs)
+    this.#evictor.expect(address, Math.ceil(growthBytes / GRANULE_BYTES), nowMs)
     this.#revision++
     this.#evictor.prepareExpected(nowMs, Math.min(end - start, LARGE_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
@@ -374,7 +374,7 @@ export class SlabStore implements Store {
   }
 
   isOverdrawn(nowMs: number): boolean {
-    const excessBytes = -this.#indexes.arena.spareUnits * UNIT_BYTES
+    const excessBytes = -this.#indexes.arena.spareGranules * GRANULE_BYTES
     return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasRoom(nowMs)
   }
 
@@ -387,15 +387,15 @@ export class SlabStore implements Store {
   }
 
   get yieldingBytes(): number {
-    return this.#eviction.scope === 'all' ? 0 : this.#evictor.yieldingUnits * UNIT_BYTES
+    return this.#eviction.scope === 'all' ? 0 : this.#evictor.yieldingGranules * GRANULE_BYTES
   }
 
   set yieldingBytes(bytes: number) {
-    this.#evictor.yieldingUnits = Math.floor(bytes / UNIT_BYTES)
+    this.#evictor.yieldingGranules = Math.floor(bytes / GRANULE_BYTES)
   }
 
   get capacityBytes(): number {
-    return this.#indexes.arena.limitUnits * UNIT_BYTES
+    return this.#indexes.arena.limitGranules * GRANULE_BYTES
   }
 
   get headroomBytes(): number {
@@ -403,11 +403,11 @@ export class SlabStore implements Store {
   }
 
   get freeBytes(): number {
-    return this.#evictor.freeUnits * UNIT_BYTES - Math.floor(this.capacityBytes * RESERVE_SHARE)
+    return this.#evictor.freeGranules * GRANULE_BYTES - Math.floor(this.capacityBytes * RESERVE_SHARE)
   }
 
   get roomBytes(): number {
-    return this.#evictor.availableUnits * UNIT_BYTES - Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
+    return this.#evictor.availableGranules * GRANULE_BYTES - Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
   }
 
   bytesFor(entry: Entry): number {
@@ -435,14 +435,14 @@ export class SlabStore implements Store {
   }
 
   get isOverLimit(): boolean {
-    return this.#evictor.availableUnits < 0
+    return this.#evictor.availableGranules < 0
   }
 
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean {
     if (bytes < LARGE_BYTES) return true
     this.#revision++
     this.#evictor.begin(nowMs, 0)
-    const isDone = this.#evictor.prepare(this.#indexes.records.mostUnitsFor(bytes), maxSteps)
+    const isDone = this.#evictor.prepare(this.#indexes.records.mostGranulesFor(bytes), maxSteps)
     this.#clearIfEmpty()
     return isDone
   }
@@ -451,7 +451,7 @@ export class SlabStore implements Store {
     const evictor = this.#evictor
     evictor.begin(nowMs, 0)
     if (this.unit.admission === 'admitted') return true
-    return evictor.fits(Math.ceil(bytes / UNIT_BYTES)) && evictor.mayProvide(Math.ceil(moreBytes / UNIT_BYTES))
+    return evictor.fits(Math.ceil(bytes / GRANULE_BYTES)) && evictor.mayProvide(Math.ceil(moreBytes / GRANULE_BYTES))
   }
 
   hasRoom(nowMs: number): boolean {
@@ -558,7 +558,7 @@ export class SlabStore implements Store {
   }
 
   slotBytes(slot: number): number {
-    return (this.#indexes.slotUnits[slot] as number) * UNIT_BYTES + this.slotEntries(slot) * INDEX_BYTES
+    return (this.#indexes.slotGranules[slot] as number) * GRANULE_BYTES + this.slotEntries(slot) * INDEX_BYTES
   }
 
   slotLive(slot: number, database: number): number {
@@ -702,7 +702,7 @@ export class SlabStore implements Store {
   stats(): StoreStats {
     const { arena, live, expiring, tombstones } = this.#indexes
     const allocatedBytes = this.#indexes.bytes + this.#reservedBytes + (this.#eviction.hasGhosts ? this.#ghostBytes : 0)
-    const bytes = allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES
+    const bytes = allocatedBytes - arena.freeBytes - this.#evictor.heldGranules * GRANULE_BYTES
     this.#peakBytes = Math.max(this.#peakBytes, bytes)
     return {
       entries: live.inDatabase.reduce((sum, count) => sum + count),
@@ -744,9 +744,9 @@ export class SlabStore implements Store {
 
   #insert(entry: Entry, slot: number, hash: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
-    const units = records.unitsFor(entry)
-    if (!this.#evictor.makeRoom(units)) return false
-    this.#evictor.pinned = this.#evictor.allocate(units)
+    const granules = records.granulesFor(entry)
+    if (!this.#evictor.makeRoom(granules)) return false
+    this.#evictor.pinned = this.#evictor.allocate(granules)
     if (this.#evictor.pinned === 0) return false
     const isReserved = this.#indexes.reserve(slot, hash, this.#evictor.allocate)
     const block = this.#evictor.pinned
@@ -765,15 +765,15 @@ export class SlabStore implements Store {
   /** Replaces the pinned entry. */
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
-    const units = records.unitsFor(entry)
-    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(units) : this.#blockFor(units, entry, slot)
+    const granules = records.granulesFor(entry)
+    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(granules) : this.#blockFor(granules, entry, slot)
     if (block === 0) return false
     const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
     this.#write(block, entry, writer)
     records.setLastAccess(block, mark)
     if (block === old) {
-      arena.shrink(old, units)
+      arena.shrink(old, granules)
     } else {
       this.#indexes.redirect(old, block)
       arena.free(old)
@@ -809,37 +809,37 @@ export class SlabStore implements Store {
    * The block that replaces the pinned one, which shares its segment: the same or another one. 0 if
    * there is not enough memory. Only the growth must be free: the reserve has room for both.
    */
-  #blockFor(units: number, entry: Entry, slot: number): number {
+  #blockFor(granules: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
     const evictor = this.#evictor
-    const oldUnits = arena.sizeOf(evictor.pinned)
-    if (units <= oldUnits) return evictor.pinned
+    const oldGranules = arena.sizeOf(evictor.pinned)
+    if (granules <= oldGranules) return evictor.pinned
     // A deletion may use all of the reserve, so that a full store can always be emptied.
     if (!entry.tombstone) {
       const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
-      if (!(isLarger ? evictor.makeRoom(units, oldUnits) : evictor.makeRoomInReserve(units - oldUnits))) return 0
+      if (!(isLarger ? evictor.makeRoom(granules, oldGranules) : evictor.makeRoomInReserve(granules - oldGranules))) return 0
     }
     const old = evictor.pinned
-    return this.#indexes.grow(old, slot, units) ? old : evictor.allocate(units)
+    return this.#indexes.grow(old, slot, granules) ? old : evictor.allocate(granules)
   }
 
   /**
    * `#blockFor` if the pinned block has a segment of its own. The write releases this segment, so
    * the new block may use its part of the limit. A smaller value is never refused.
    */
-  #blockForOwn(units: number): number {
+  #blockForOwn(granules: number): number {
     const { arena } = this.#indexes
     const evictor = this.#evictor
     const old = evictor.pinned
-    const oldUnits = arena.sizeOf(old)
-    if (units <= oldUnits && units > oldUnits * MIN_OWN_USE) return old
-    if (units > oldUnits && !evictor.fits(units)) return 0
-    const { limitUnits } = arena
-    arena.limitUnits = (units <= oldUnits ? Math.max(limitUnits, arena.takenUnits) : limitUnits) + oldUnits
+    const oldGranules = arena.sizeOf(old)
+    if (granules <= oldGranules && granules > oldGranules * MIN_OWN_USE) return old
+    if (granules > oldGranules && !evictor.fits(granules)) return 0
+    const { limitGranules } = arena
+    arena.limitGranules = (granules <= oldGranules ? Math.max(limitGranules, arena.takenGranules) : limitGranules) + oldGranules
     let block: number
-    if (units <= oldUnits) block = arena.allocate(units) || old
-    else block = evictor.makeRoom(units) ? evictor.allocate(units) : 0
-    arena.limitUnits = limitUnits
+    if (granules <= oldGranules) block = arena.allocate(granules) || old
+    else block = evictor.makeRoom(granules) ? evictor.allocate(granules) : 0
+    arena.limitGranules = limitGranules
     return block
   }
 
@@ -901,7 +901,7 @@ export class SlabStore implements Store {
     const writer = writers.acquire(ended.writer)
     this.#indexes.unaccount(address, slot)
     records.write(address, ended, writer)
-    arena.shrink(address, records.unitsFor(ended))
+    arena.shrink(address, records.granulesFor(ended))
     this.#indexes.account(address, slot)
     this.#onTagInvalidated?.(ended, slot)
   }

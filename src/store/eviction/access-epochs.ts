@@ -13,16 +13,16 @@ export class AccessEpochs {
   /** When the previous epoch began, in ms since 1970. */
   previousMs = 0
   #beganMs = 0
-  #insertedUnits = 0
+  #insertedGranules = 0
 
   /** Whether the entry with this access mark has not been used in this epoch. */
   isFirstAccess(mark: number): boolean {
     return isAccessedBefore(mark, this.#beganMs)
   }
 
-  onInsert(units: number, limitUnits: number, nowMs: number): void {
-    this.#insertedUnits += units
-    if (this.#insertedUnits >= limitUnits * EPOCH_SHARE) this.#begin(nowMs)
+  onInsert(granules: number, limitGranules: number, nowMs: number): void {
+    this.#insertedGranules += granules
+    if (this.#insertedGranules >= limitGranules * EPOCH_SHARE) this.#begin(nowMs)
   }
 
   /** `previousMs` is that of another member. */
@@ -37,6 +37,6 @@ export class AccessEpochs {
   #begin(nowMs: number): void {
     this.previousMs = this.#beganMs
     this.#beganMs = nowMs
-    this.#insertedUnits = 0
+    this.#insertedGranules = 0
   }
 }

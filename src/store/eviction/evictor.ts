@@ -32,7 +32,7 @@ import type { ExpiryWheel } from '../indexes/expiry-wheel.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BlockType } from '../memory/arena.ts'
 import { Compactor } from '../memory/compactor.ts'
-import { UNIT_BYTES } from '../memory/segments.ts'
+import { GRANULE_BYTES } from '../memory/segments.ts'
 import {
   EVICTION_SAMPLES,
   EXPECTED_MS,
@@ -54,13 +54,13 @@ const MAX_PENDING_LOOKS = 16
  * If the reserve is not free, as after a lower limit, a write evicts this much more than it needs.
  * `shrink` and later writes do the rest.
  */
-const CATCH_UP_UNITS = 4096 / UNIT_BYTES
+const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
 /**
  * Number of blocks to clear at a time. Their entries move to the reserve, which is restored
  * afterwards.
  */
 const CLEARED_TOGETHER = 16
-const LARGE_UNITS = LARGE_BYTES / UNIT_BYTES
+const LARGE_GRANULES = LARGE_BYTES / GRANULE_BYTES
 
 export class Evictor {
   readonly #indexes: Indexes
@@ -81,11 +81,11 @@ export class Evictor {
   /** See `Store.ownSlots`. */
   ownSlots: SlotSet = SlotSet.all()
   /** See `Store.yieldingBytes`. */
-  yieldingUnits = 0
+  yieldingGranules = 0
   readonly #samplers = new WeakMap<SlotSet, EntrySampler>()
-  #reserveUnits = 0
+  #reserveGranules = 0
   /** The part of the reserve that the current write must leave free. */
-  #keptUnits = 0
+  #keptGranules = 0
   /**
    * The victim whose blocks are being cleared, and whether its neighbours may be evicted too. They
    * may not for a tombstone or an expired entry.
@@ -99,7 +99,7 @@ export class Evictor {
   /** The block for the next large value, as far as it is cleared. 0: none. */
   #prepared = 0
   /** The largest block that a collection will need soon, and when it was announced. 0: none. */
-  #expectedUnits = 0
+  #expectedGranules = 0
   #expectedMs = 0
   /** Number of blocks that may still be cleared. Below 0, the limit was exceeded. */
   #clearingsLeft = Number.POSITIVE_INFINITY
@@ -129,8 +129,8 @@ export class Evictor {
   }
 
   /** Memory that the arena counts as used, although it is free for the next entries. */
-  get heldUnits(): number {
-    return this.#compactor.gapUnits + (this.#prepared === 0 ? 0 : this.#indexes.arena.sizeOf(this.#prepared))
+  get heldGranules(): number {
+    return this.#compactor.gapGranules + (this.#prepared === 0 ? 0 : this.#indexes.arena.sizeOf(this.#prepared))
   }
 
   /**
@@ -140,9 +140,9 @@ export class Evictor {
   begin(nowMs: number, pinned: number, isCopy: boolean = false): void {
     this.#nowMs = nowMs
     this.pinned = pinned
-    this.#reserveUnits = Math.floor(this.#indexes.arena.limitUnits * RESERVE_SHARE)
-    const catchUpUnits = this.isShared ? 0 : CATCH_UP_UNITS
-    this.#keptUnits = Math.min(this.#reserveUnits >>> (isCopy ? 1 : 0), this.freeUnits + catchUpUnits)
+    this.#reserveGranules = Math.floor(this.#indexes.arena.limitGranules * RESERVE_SHARE)
+    const catchUpGranules = this.isShared ? 0 : CATCH_UP_GRANULES
+    this.#keptGranules = Math.min(this.#reserveGranules >>> (isCopy ? 1 : 0), this.freeGranules + catchUpGranules)
   }
 
   /**
@@ -153,9 +153,9 @@ export class Evictor {
     return this.ownSlots.size < SLOT_COUNT
   }
 
-  /** Whether other members can free `units` by evicting, or copies can yield them. */
-  othersMayFree(units: number): boolean {
-    return this.isShared && this.fits(units) && this.#mayFree(units)
+  /** Whether other members can free `granules` by evicting, or copies can yield them. */
+  othersMayFree(granules: number): boolean {
+    return this.isShared && this.fits(granules) && this.#mayFree(granules)
   }
 
   /** Evicts an entry of the slots, or an expired one. Returns its memory in bytes, or 0. */
@@ -189,77 +189,77 @@ export class Evictor {
     if (!arena.isOverLimit) return false
     this.begin(nowMs, 0)
     for (let left = steps; left > 0 && arena.isOverLimit; ) {
-      const isShort = this.#spareUnits < this.#reserveUnits
+      const isShort = this.#spareGranules < this.#reserveGranules
       if (isShort && this.isShared) return false
-      const work = isShort ? this.#evictOne() : this.#compact(arena.segmentUnits)
+      const work = isShort ? this.#evictOne() : this.#compact(arena.segmentGranules)
       if (work === 0) return false
       left -= work
     }
     return arena.isOverLimit
   }
 
-  /** The entry at `address` will soon be replaced by one that is about `moreUnits` longer. */
-  expect(address: number, moreUnits: number, nowMs: number): void {
+  /** The entry at `address` will soon be replaced by one that is about `moreGranules` longer. */
+  expect(address: number, moreGranules: number, nowMs: number): void {
     const { arena } = this.#indexes
     // The write releases a segment of its own, so only the growth is needed, outside all segments.
-    const units = arena.isOwn(address) ? Math.max(moreUnits, arena.sharedUnits + 1) : arena.sizeOf(address) + moreUnits
+    const granules = arena.isOwn(address) ? Math.max(moreGranules, arena.sharedGranules + 1) : arena.sizeOf(address) + moreGranules
     // With a margin, so that the block is not prepared again for each slightly higher estimate.
-    if (units > this.#expectedUnits) this.#expectedUnits = units + (units >>> 3)
-    if (2 * units > this.#expectedUnits) this.#expectedMs = nowMs
+    if (granules > this.#expectedGranules) this.#expectedGranules = granules + (granules >>> 3)
+    if (2 * granules > this.#expectedGranules) this.#expectedMs = nowMs
   }
 
   /** `prepare` for what was announced to `expect`. Returns whether it must be called again. */
   prepareExpected(nowMs: number, steps: number, pinned: number = 0): boolean {
-    if (this.#expectedUnits === 0) return false
+    if (this.#expectedGranules === 0) return false
     if (Math.abs(nowMs - this.#expectedMs) > EXPECTED_MS) {
       this.endExpectation()
       this.#release()
       return false
     }
     this.begin(nowMs, pinned)
-    return !this.prepare(this.#expectedUnits, steps)
+    return !this.prepare(this.#expectedGranules, steps)
   }
 
   /** A large collection is being copied. Others announce their growth again. */
   endExpectation(): void {
-    this.#expectedUnits = 0
+    this.#expectedGranules = 0
   }
 
   /** Whether a block of this size is possible in addition to the segment for the indexes. */
-  fits(units: number): boolean {
+  fits(granules: number): boolean {
     const { arena } = this.#indexes
-    const forIndexes = units > arena.sharedUnits ? arena.segmentUnits : 0
-    return arena.chargeOf(units) + forIndexes + this.#reserveUnits <= arena.limitUnits
+    const forIndexes = granules > arena.sharedGranules ? arena.segmentGranules : 0
+    return arena.chargeOf(granules) + forIndexes + this.#reserveGranules <= arena.limitGranules
   }
 
   /**
-   * Evicts entries until `units` and the reserve are free, less `creditUnits`. If that is
+   * Evicts entries until `granules` and the reserve are free, less `creditGranules`. If that is
    * impossible, returns false and has evicted only expired entries.
    */
-  makeRoom(units: number, creditUnits: number = 0): boolean {
-    if (!this.fits(units)) return false
-    if (units >= LARGE_UNITS) {
-      if (this.#clearsRuns(units)) this.prepare(units, Number.POSITIVE_INFINITY)
-      if (this.#isPrepared(units)) return true
+  makeRoom(granules: number, creditGranules: number = 0): boolean {
+    if (!this.fits(granules)) return false
+    if (granules >= LARGE_GRANULES) {
+      if (this.#clearsRuns(granules)) this.prepare(granules, Number.POSITIVE_INFINITY)
+      if (this.#isPrepared(granules)) return true
       this.#release()
     }
-    const needed = this.#indexes.arena.chargeOf(units) - creditUnits
+    const needed = this.#indexes.arena.chargeOf(granules) - creditGranules
     if (this.#eviction.scope !== 'all') {
-      while (!this.#mayFree(needed) && this.#spareUnits < needed + this.#keptUnits && this.#removeDead() > 0);
+      while (!this.#mayFree(needed) && this.#spareGranules < needed + this.#keptGranules && this.#removeDead() > 0);
       if (!this.#mayFree(needed)) return false
     }
-    while (this.#spareUnits < needed + this.#keptUnits) if (this.#evictOne() === 0) return false
+    while (this.#spareGranules < needed + this.#keptGranules) if (this.#evictOne() === 0) return false
     return true
   }
 
   /** False if `makeRoom` would certainly fail. */
-  mayProvide(units: number): boolean {
-    return this.#mayFree(units) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
+  mayProvide(granules: number): boolean {
+    return this.#mayFree(granules) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
   }
 
   /** `makeRoom` for an entry that grows by metadata only. It may use half of the reserve. */
-  makeRoomInReserve(moreUnits: number): boolean {
-    return this.makeRoom(moreUnits, this.#reserveUnits >>> 1)
+  makeRoomInReserve(moreGranules: number): boolean {
+    return this.makeRoom(moreGranules, this.#reserveGranules >>> 1)
   }
 
   /**
@@ -267,17 +267,17 @@ export class Evictor {
    * Returns false if it must be called again. Storing the value is O(its length) afterwards, unless
    * there is no memory for it.
    */
-  prepare(units: number, steps: number): boolean {
+  prepare(granules: number, steps: number): boolean {
     const { arena } = this.#indexes
-    if (!this.fits(units)) return true
-    if (!this.#clearsRuns(units)) return this.#prepareByMoving(units, steps)
+    if (!this.fits(granules)) return true
+    if (!this.#clearsRuns(granules)) return this.#prepareByMoving(granules, steps)
     this.#compactor.pause()
-    const isOwn = units > arena.sharedUnits
-    if (this.#prepared !== 0 && arena.isOwn(this.#prepared) && !this.#isPrepared(units)) this.#release()
-    const wanted = arena.chargeOf(units) + this.#keptUnits
+    const isOwn = granules > arena.sharedGranules
+    if (this.#prepared !== 0 && arena.isOwn(this.#prepared) && !this.#isPrepared(granules)) this.#release()
+    const wanted = arena.chargeOf(granules) + this.#keptGranules
     for (let left = steps; left > 0; left--) {
-      const done = this.#isPrepared(units)
-      const isShort = arena.spareUnits < (isOwn && !done ? wanted : this.#keptUnits)
+      const done = this.#isPrepared(granules)
+      const isShort = arena.spareGranules < (isOwn && !done ? wanted : this.#keptGranules)
       if (done && !isShort) return true
       const victim = isShort ? this.#choose() : this.#chooseExpired()
       if (victim !== 0) {
@@ -285,27 +285,27 @@ export class Evictor {
         continue
       }
       if (done) return true
-      const free = arena.spareUnits >= wanted ? arena.allocate(units) : 0
+      const free = arena.spareGranules >= wanted ? arena.allocate(granules) : 0
       if (free !== 0) {
         this.#release()
         this.#prepared = free
         return true
       }
-      if (!this.#clearMore(units)) return true
+      if (!this.#clearMore(granules)) return true
       left -= CLEARED_TOGETHER
     }
     return false
   }
 
   /** `prepare` that evicts no more than the size of the value requires. */
-  #prepareByMoving(units: number, steps: number): boolean {
+  #prepareByMoving(granules: number, steps: number): boolean {
     this.#release()
-    const needed = this.#indexes.arena.chargeOf(units)
+    const needed = this.#indexes.arena.chargeOf(granules)
     for (let left = steps; left > 0; ) {
       let work: number
       if (!this.#mayFree(needed)) work = this.#removeDead()
-      else if (this.#spareUnits < needed + this.#keptUnits) work = this.#evictOne()
-      else work = this.#compactor.hasBlock(units) ? 0 : this.#compact(units)
+      else if (this.#spareGranules < needed + this.#keptGranules) work = this.#evictOne()
+      else work = this.#compactor.hasBlock(granules) ? 0 : this.#compact(granules)
       if (work === 0) return true
       left -= work
     }
@@ -313,19 +313,19 @@ export class Evictor {
   }
 
   /** Whether a block of this size is provided by evicting neighbours, instead of moving them. */
-  #clearsRuns(units: number): boolean {
+  #clearsRuns(granules: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
     // Clearing begins by evicting from `ownSlots`, which may have only a few hot keys.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
-    return this.freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
+    return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * ROOMY_SHARE
   }
 
   /** One step of the compactor for a block. Returns its work, or 0 if there is nothing to do. */
-  #compact(units: number): number {
+  #compact(granules: number): number {
     // The compactor can move all other held blocks.
     this.#release()
-    return this.#compactor.step(units < LARGE_UNITS)
+    return this.#compactor.step(granules < LARGE_GRANULES)
   }
 
   /** Removes entries that no client can see. Returns the work, or 0 if there are none. */
@@ -349,46 +349,46 @@ export class Evictor {
   /** The store was cleared. */
   reset(): void {
     this.#prepared = 0
-    this.#expectedUnits = 0
+    this.#expectedGranules = 0
     this.#compactor.reset()
     this.#advisor.reset()
   }
 
-  get freeUnits(): number {
-    return this.#indexes.arena.spareUnits + this.heldUnits
+  get freeGranules(): number {
+    return this.#indexes.arena.spareGranules + this.heldGranules
   }
 
   /** Free memory without the block that is prepared for a large value. */
-  get #spareUnits(): number {
-    return this.#indexes.arena.spareUnits + this.#compactor.gapUnits
+  get #spareGranules(): number {
+    return this.#indexes.arena.spareGranules + this.#compactor.gapGranules
   }
 
   /**
    * The memory that is free once everything evictable is removed, by this member or another one.
    * Negative above the limit.
    */
-  get availableUnits(): number {
+  get availableGranules(): number {
     const { arena, tombstones, volatile } = this.#indexes
     const { scope } = this.#eviction
-    if (scope === 'all') return arena.limitUnits
-    return this.freeUnits + this.yieldingUnits + tombstones.units + (scope === 'volatile' ? volatile.units : 0)
+    if (scope === 'all') return arena.limitGranules
+    return this.freeGranules + this.yieldingGranules + tombstones.granules + (scope === 'volatile' ? volatile.granules : 0)
   }
 
-  /** Whether `units` and the reserve are free once everything evictable is removed. */
-  #mayFree(units: number): boolean {
+  /** Whether `granules` and the reserve are free once everything evictable is removed. */
+  #mayFree(granules: number): boolean {
     if (this.#eviction.scope === 'all') return true
     const { arena, records } = this.#indexes
     const pinned = this.pinned
     const isCounted = pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))
-    return this.availableUnits - (isCounted ? arena.sizeOf(pinned) : 0) >= units + this.#reserveUnits
+    return this.availableGranules - (isCounted ? arena.sizeOf(pinned) : 0) >= granules + this.#reserveGranules
   }
 
-  #isPrepared(units: number): boolean {
+  #isPrepared(granules: number): boolean {
     const { arena } = this.#indexes
     const block = this.#prepared
     if (block === 0) return false
-    if (units > arena.sharedUnits) return arena.isOwn(block) && arena.sizeOf(block) === arena.chargeOf(units) - 1
-    return !arena.isOwn(block) && arena.sizeOf(block) >= units
+    if (granules > arena.sharedGranules) return arena.isOwn(block) && arena.sizeOf(block) === arena.chargeOf(granules) - 1
+    return !arena.isOwn(block) && arena.sizeOf(block) >= granules
   }
 
   #release(): void {
@@ -400,13 +400,13 @@ export class Evictor {
    * Clears the next blocks for a large value. A value with a segment of its own needs a whole
    * segment that was cleared and released. Returns false without progress.
    */
-  #clearMore(units: number): boolean {
+  #clearMore(granules: number): boolean {
     const { arena } = this.#indexes
-    const isOwn = units > arena.sharedUnits
+    const isOwn = granules > arena.sharedGranules
     const cleared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
-    const start = this.#prepared === 0 ? this.#startOfRun(units) : this.#prepared
+    const start = this.#prepared === 0 ? this.#startOfRun(granules) : this.#prepared
     if (start === 0) return this.#evictOne() > 0
-    const wanted = isOwn ? arena.blockUnitsAt(start) : units
+    const wanted = isOwn ? arena.blockGranulesAt(start) : granules
     this.#takesCold = true
     this.#clearingsLeft = CLEARED_TOGETHER
     const length = arena.lengthen(start, cleared, wanted, this.#evacuate)
@@ -420,41 +420,41 @@ export class Evictor {
   }
 
   /** The start of blocks with old entries and enough memory after them. */
-  #startOfRun(units: number): number {
+  #startOfRun(granules: number): number {
     const { arena } = this.#indexes
     const address = this.#choose()
     if (address === 0 || arena.isOwn(address)) return 0
-    return arena.runStart(address, !arena.reaches(address, units))
+    return arena.runStart(address, !arena.reaches(address, granules))
   }
 
-  /** A block of at least `units`, or 0 if neither evicting nor moving provides one. */
-  readonly allocate = (units: number): number => {
+  /** A block of at least `granules`, or 0 if neither evicting nor moving provides one. */
+  readonly allocate = (granules: number): number => {
     const { arena } = this.#indexes
-    if (units >= LARGE_UNITS && this.#isPrepared(units)) {
+    if (granules >= LARGE_GRANULES && this.#isPrepared(granules)) {
       const prepared = this.#prepared
       this.#prepared = 0
-      arena.shrink(prepared, units)
+      arena.shrink(prepared, granules)
       return prepared
     }
-    let block = this.#compactor.allocate(units)
+    let block = this.#compactor.allocate(granules)
     while (block === 0) {
-      const victim = this.#clearsRuns(units) ? this.#choose() : 0
+      const victim = this.#clearsRuns(granules) ? this.#choose() : 0
       if (victim !== 0) {
         this.#compactor.pause()
-        block = this.#clearAt(victim, units)
-      } else if (!this.#mayJoin(units) || this.#compact(units) === 0) {
+        block = this.#clearAt(victim, granules)
+      } else if (!this.#mayJoin(granules) || this.#compact(granules) === 0) {
         if (this.#evictOne() === 0) return 0
       }
-      if (block === 0) block = this.#compactor.allocate(units)
+      if (block === 0) block = this.#compactor.allocate(granules)
     }
     return block
   }
 
   /** Whether the free memory is enough for a block. */
-  #mayJoin(units: number): boolean {
+  #mayJoin(granules: number): boolean {
     const { arena } = this.#indexes
-    const free = units > arena.sharedUnits ? arena.spareUnits : Math.max(arena.spareUnits, arena.freeBytes / UNIT_BYTES)
-    return free + this.heldUnits >= arena.chargeOf(units)
+    const free = granules > arena.sharedGranules ? arena.spareGranules : Math.max(arena.spareGranules, arena.freeBytes / GRANULE_BYTES)
+    return free + this.heldGranules >= arena.chargeOf(granules)
   }
 
   /** Removes an entry and reports the reason. */
@@ -479,7 +479,7 @@ export class Evictor {
     if (!this.#advisor.onEvicted(hash, entries, nowMs)) return
     const bytes = this.#indexes.bytesFor(entry)
     const key = { bytes, writtenMs: entry.ms, expiresAtMs: entry.expiresAtMs }
-    this.#advisor.add(hash, key, arena.limitUnits * UNIT_BYTES, nowMs)
+    this.#advisor.add(hash, key, arena.limitGranules * GRANULE_BYTES, nowMs)
   }
 
   #evict(address: number): void {
@@ -487,10 +487,10 @@ export class Evictor {
     this.drop(address, this.#indexes.slotOfEntry(address), expired ? 'expired' : 'evicted')
   }
 
-  #clearAt(victim: number, units: number): number {
+  #clearAt(victim: number, granules: number): number {
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
-    const block = this.#clearRun(victim, units)
+    const block = this.#clearRun(victim, granules)
     // The victim is removed even if the cleared blocks have not reached it, so that each attempt
     // makes progress.
     if (this.#victim !== 0) this.#evict(victim)
@@ -502,11 +502,11 @@ export class Evictor {
    * Clears blocks from an entry on. A value with a segment of its own needs the whole segment of
    * the entry.
    */
-  #clearRun(address: number, units: number): number {
+  #clearRun(address: number, granules: number): number {
     const { arena } = this.#indexes
     if (arena.isOwn(address)) return 0
-    if (units <= arena.sharedUnits) return arena.clear(arena.runStart(address, false), units, this.#evacuate)
-    const whole = arena.clear(arena.runStart(address, true), arena.blockUnitsAt(address), this.#evacuate)
+    if (granules <= arena.sharedGranules) return arena.clear(arena.runStart(address, false), granules, this.#evacuate)
+    const whole = arena.clear(arena.runStart(address, true), arena.blockGranulesAt(address), this.#evacuate)
     if (whole !== 0) arena.free(whole)
     return 0
   }
@@ -555,7 +555,7 @@ export class Evictor {
 
   #chooseUnexpired(slots: SlotSet): number {
     const { tombstones, arena } = this.#indexes
-    const tombstonesFirst = tombstones.units > arena.limitUnits * TOMBSTONE_SHARE
+    const tombstonesFirst = tombstones.granules > arena.limitGranules * TOMBSTONE_SHARE
     const oldest = tombstonesFirst ? this.#earliest(tombstones, slots) : 0
     return oldest || this.#chooseLive(slots) || this.#earliest(tombstones, slots)
   }

@@ -33,7 +33,7 @@ export class ExpiryWheel {
   #time = 0
   size = 0
   /** The memory of its entries, which `Indexes` counts. */
-  units = 0
+  granules = 0
 
   /**
    * For entries that expire, or for tombstones, which are due `tombstoneMs` after they were
@@ -116,7 +116,7 @@ export class ExpiryWheel {
   clear(): void {
     this.#heads.fill(0)
     this.size = 0
-    this.units = 0
+    this.granules = 0
   }
 
   #dueMs(address: number): number {

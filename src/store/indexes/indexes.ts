@@ -16,7 +16,7 @@ import { databaseOf } from '../../model/stored-key.ts'
 import { InvalidationRules } from '../invalidation-rules.ts'
 import { Arena, BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'
-import { UNIT_BYTES } from '../memory/segments.ts'
+import { GRANULE_BYTES } from '../memory/segments.ts'
 import { WriterIds } from '../memory/writer-ids.ts'
 import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
@@ -51,8 +51,8 @@ export class Indexes {
   /** Numbers of entries without tombstones, and of those with an expiry. Expired entries count. */
   readonly live: SlotCounts = new SlotCounts()
   readonly expiring: SlotCounts = new SlotCounts()
-  /** By slot: the length of its records, in units of the arena. */
-  readonly slotUnits: Uint32Array = new Uint32Array(SLOT_COUNT)
+  /** By slot: the length of its records, in granules of the arena. */
+  readonly slotGranules: Uint32Array = new Uint32Array(SLOT_COUNT)
   readonly #shown = new Entry()
   readonly #replaced = { ms: 0, counter: 0, writer: '' }
   /** Including tombstones. */
@@ -110,12 +110,12 @@ export class Indexes {
   /** Memory of an entry including its part of the indexes. O(1). */
   bytesOf(address: number): number {
     const inTable = this.tables.bytesOfPair(this.slotOfEntry(address), this.#hashOfEntry(address))
-    return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + SEARCH_INDEX_BYTES)
+    return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * GRANULE_BYTES + inTable + SEARCH_INDEX_BYTES)
   }
 
   /** The memory that an entry takes in a store, with an average part of the indexes. O(1). */
   bytesFor(entry: Entry): number {
-    return this.arena.chargeOf(this.records.unitsFor(entry)) * UNIT_BYTES + INDEX_BYTES
+    return this.arena.chargeOf(this.records.granulesFor(entry)) * GRANULE_BYTES + INDEX_BYTES
   }
 
   hashOf(key: Bytes, start: number, end: number): number {
@@ -197,10 +197,10 @@ export class Indexes {
   }
 
   /** Extends the block of an entry in place. Returns false if no free block follows. */
-  grow(address: number, slot: number, units: number): boolean {
-    const oldUnits = this.arena.sizeOf(address)
-    if (!this.arena.grow(address, units)) return false
-    this.#countUnits(slot, this.#wheelOf(address), this.arena.sizeOf(address) - oldUnits)
+  grow(address: number, slot: number, granules: number): boolean {
+    const oldGranules = this.arena.sizeOf(address)
+    if (!this.arena.grow(address, granules)) return false
+    this.#countGranules(slot, this.#wheelOf(address), this.arena.sizeOf(address) - oldGranules)
     return true
   }
 
@@ -246,7 +246,7 @@ export class Indexes {
     this.digests.clear()
     this.tags.clear()
     this.writers.clear()
-    this.slotUnits.fill(0)
+    this.slotGranules.fill(0)
     this.live.clear()
     this.expiring.clear()
     this.arena.reset()
@@ -264,15 +264,15 @@ export class Indexes {
     const entry = this.#shown
     const wheel = this.#wheelOf(address)
     this.entries += by
-    this.#countUnits(slot, wheel, by * this.arena.sizeOf(address))
+    this.#countGranules(slot, wheel, by * this.arena.sizeOf(address))
     this.records.readInto(address, entry)
     if (!entry.tombstone) this.#countLive(slot, entry, by)
     return entry
   }
 
-  #countUnits(slot: number, wheel: ExpiryWheel | null, units: number): void {
-    this.slotUnits[slot] = (this.slotUnits[slot] as number) + units
-    if (wheel !== null) wheel.units += units
+  #countGranules(slot: number, wheel: ExpiryWheel | null, granules: number): void {
+    this.slotGranules[slot] = (this.slotGranules[slot] as number) + granules
+    if (wheel !== null) wheel.granules += granules
   }
 
   /** Flushed entries do not count, even before they are removed. */
@@ -289,7 +289,7 @@ export class Indexes {
     if (records.hasTags(from)) this.tags.remove(from, to)
     const wheel = this.#wheelOf(from)
     wheel?.move(from, to)
-    const moreUnits = this.arena.sizeOf(to) - this.arena.sizeOf(from)
-    if (moreUnits !== 0) this.#countUnits(this.slotOfEntry(to), wheel, moreUnits)
+    const moreGranules = this.arena.sizeOf(to) - this.arena.sizeOf(from)
+    if (moreGranules !== 0) this.#countGranules(this.slotOfEntry(to), wheel, moreGranules)
   }
 }

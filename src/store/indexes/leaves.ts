@@ -15,7 +15,7 @@ export const LeafOwner = { Forward: 0, Reversed: 1, Spare: 2 } as const
 /** Words: 1 is the `LeafOwner`. Addresses start at 2. */
 const OWNER = 1
 const FIRST = 2
-export const LEAF_UNITS = (FIRST + LEAF_REFERENCES) / 2
+export const LEAF_GRANULES = (FIRST + LEAF_REFERENCES) / 2
 const LINE_WORDS = 16
 /** For so few entries, comparing is as fast as reading ahead. */
 const FEW = 4
@@ -35,7 +35,7 @@ export class Leaves {
     this.#directory = directory
   }
 
-  /** Initializes a block of `LEAF_UNITS` as a leaf. */
+  /** Initializes a block of `LEAF_GRANULES` as a leaf. */
   begin(block: number): void {
     setOwner(this.#arena, block, this.#comparator.reversed ? LeafOwner.Reversed : LeafOwner.Forward)
   }

@@ -12,9 +12,9 @@
 import assert from 'node:assert/strict'
 import { type Arena, BlockType } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
-import { UNIT_BYTES } from '../memory/segments.ts'
+import { GRANULE_BYTES } from '../memory/segments.ts'
 import { UNUSED_INDEX_MS } from '../options.ts'
-import { LEAF_UNITS, LeafOwner, ownerOf, setOwner } from './leaves.ts'
+import { LEAF_GRANULES, LeafOwner, ownerOf, setOwner } from './leaves.ts'
 import type { Allocate, SlotTables } from './slot-tables.ts'
 import { SortedIndex } from './sorted-index.ts'
 import { TableCursor } from './table-cursor.ts'
@@ -26,7 +26,7 @@ export const SUFFIX_INDEX = 2
 /** Keys that are added in random order fill a leaf to ln 2 on average. */
 const ENTRIES_PER_LEAF = 176
 /** The average memory of an entry in both indexes. */
-export const SEARCH_INDEX_BYTES: number = (2 * LEAF_UNITS * UNIT_BYTES) / ENTRIES_PER_LEAF
+export const SEARCH_INDEX_BYTES: number = (2 * LEAF_GRANULES * GRANULE_BYTES) / ENTRIES_PER_LEAF
 /** A new entry can split a leaf in each index. */
 const MIN_SPARE_LEAVES = 2
 
@@ -104,7 +104,7 @@ export class SearchIndexes {
     const addresses = Uint32Array.from(part.cursor.next(steps))
     this.#records.prefetch(addresses, 0, addresses.length)
     for (const address of addresses) {
-      if (this.#spare.length === 0) this.#addSpare(this.#arena.allocate(LEAF_UNITS) || this.#allocateAboveLimit())
+      if (this.#spare.length === 0) this.#addSpare(this.#arena.allocate(LEAF_GRANULES) || this.#allocateAboveLimit())
       this.#insertInto(part.index, address)
     }
     this.trim()
@@ -132,7 +132,7 @@ export class SearchIndexes {
   /** Reserves memory for the next `insert`. Returns false if there is not enough. */
   reserve(allocate: Allocate): boolean {
     for (let added = 0; added < MIN_SPARE_LEAVES && this.#spare.length < this.#wantedSpare; added++) {
-      const leaf = allocate(LEAF_UNITS)
+      const leaf = allocate(LEAF_GRANULES)
       if (leaf === 0) return false
       this.#addSpare(leaf)
     }
@@ -185,10 +185,10 @@ export class SearchIndexes {
   /** For an index with emptier leaves than expected. The store then shrinks to its limit again. */
   #allocateAboveLimit(): number {
     const arena = this.#arena
-    const { limitUnits } = arena
-    arena.limitUnits = Math.max(limitUnits, arena.takenUnits) + arena.segmentUnits
-    const leaf = arena.allocate(LEAF_UNITS)
-    arena.limitUnits = limitUnits
+    const { limitGranules } = arena
+    arena.limitGranules = Math.max(limitGranules, arena.takenGranules) + arena.segmentGranules
+    const leaf = arena.allocate(LEAF_GRANULES)
+    arena.limitGranules = limitGranules
     assert(leaf !== 0, 'the arena has no address left for an index')
     return leaf
   }

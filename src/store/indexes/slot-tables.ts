@@ -14,7 +14,7 @@ import type { Bytes } from '../../lib/bytes.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { type Arena, BlockType } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
-import { UNIT_BYTES } from '../memory/segments.ts'
+import { GRANULE_BYTES } from '../memory/segments.ts'
 
 const MAX_BUCKET = 1024
 const MIN_CAPACITY = 2
@@ -31,8 +31,8 @@ const SLOT_SHIFT = 5
 /** By depth: the part of the bucket's range that one hash is. */
 const SHARES = Float64Array.from({ length: 32 }, (_, depth) => 2 ** (depth - 32))
 
-/** Returns a block of the arena of at least `units`, or 0. May change the tables. */
-export type Allocate = (units: number) => number
+/** Returns a block of the arena of at least `granules`, or 0. May change the tables. */
+export type Allocate = (granules: number) => number
 
 export class SlotTables {
   readonly #arena: Arena
@@ -109,7 +109,7 @@ export class SlotTables {
   /** Memory of one entry in the bucket for this hash. There must be one. */
   bytesOfPair(slot: number, hash: number): number {
     const bucket = this.#bucketOf(slot, hash)
-    return (this.#arena.sizeOf(bucket) * UNIT_BYTES) / this.#countOf(bucket)
+    return (this.#arena.sizeOf(bucket) * GRANULE_BYTES) / this.#countOf(bucket)
   }
 
   /**
@@ -121,9 +121,9 @@ export class SlotTables {
       const bucket = this.#bucketOf(slot, hash)
       const count = bucket === 0 ? 0 : this.#countOf(bucket)
       if (bucket !== 0 && count < this.#capacityOf(bucket)) return true
-      if (bucket !== 0 && count < MAX_BUCKET && this.#arena.grow(bucket, unitsFor(grown(count)))) continue
+      if (bucket !== 0 && count < MAX_BUCKET && this.#arena.grow(bucket, granulesFor(grown(count)))) continue
       const splits = count >= MAX_BUCKET
-      const block = allocate(unitsFor(bucket === 0 ? MIN_CAPACITY : splits ? MAX_BUCKET : grown(count)))
+      const block = allocate(granulesFor(bucket === 0 ? MIN_CAPACITY : splits ? MAX_BUCKET : grown(count)))
       if (block === 0) return false
       // The allocation may have changed or moved the bucket.
       if (this.#bucketOf(slot, hash) !== bucket || (bucket !== 0 && this.#countOf(bucket) !== count)) {
@@ -167,7 +167,7 @@ export class SlotTables {
     const left = (this.slots[2 * slot + 1] as number) - 1
     this.slots[2 * slot + 1] = left
     if (left === 0) this.#freeSlot(slot)
-    else if (this.#capacityOf(bucket) > 2 * count + 8) this.#arena.shrink(bucket, unitsFor(grown(count - 1)))
+    else if (this.#capacityOf(bucket) > 2 * count + 8) this.#arena.shrink(bucket, granulesFor(grown(count - 1)))
   }
 
   /** The entry with this hash has moved. */
@@ -246,8 +246,8 @@ export class SlotTables {
     this.#deepen(slot, depth)
     this.#redirect(bucket, bucket)
     this.#redirect(block, block)
-    this.#arena.shrink(bucket, unitsFor(grown(kept)))
-    this.#arena.shrink(block, unitsFor(grown(count - kept)))
+    this.#arena.shrink(bucket, granulesFor(grown(kept)))
+    this.#arena.shrink(block, granulesFor(grown(count - kept)))
   }
 
   /** Extends the directory of a slot so that it distinguishes buckets of this depth. */
@@ -340,7 +340,7 @@ export function seek(words: Uint32Array, begin: number, count: number, share: nu
   return at
 }
 
-function unitsFor(capacity: number): number {
+function granulesFor(capacity: number): number {
   return capacity + PAIRS / 2
 }
 

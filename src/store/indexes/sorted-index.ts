@@ -48,7 +48,7 @@ export class SortedIndex {
   }
 
   /**
-   * Adds an entry with a new key. `leaf` is a block of `LEAF_UNITS` that may be used. Returns
+   * Adds an entry with a new key. `leaf` is a block of `LEAF_GRANULES` that may be used. Returns
    * whether it was.
    */
   insert(address: number, leaf: number): boolean {

@@ -2,7 +2,7 @@
  * Arena: the memory allocator of the store.
  *
  * It is a two-level segregated fit allocator (Masmano, Ripoll, Crespo and Real, "TLSF", 2004) over
- * any number of segments (`segments.ts`). Blocks are counted in units of 8 bytes. Their first word
+ * any number of segments (`segments.ts`). Blocks are counted in granules of 8 bytes. Their first word
  * has their length and some flags. A free block also has its length in the last word, so that
  * neighbours are merged at once, and is in a list of blocks of similar size (`free-lists.ts`).
  * Allocating and freeing are O(1). A block of more than half a segment gets a segment of its own.
@@ -12,12 +12,12 @@
  * free memory, `clear` creates one: it asks the owners of consecutive blocks to move or free them.
  * `compactor.ts` does so without freeing any.
  *
- * The address of a block is that of its first unit. 0 means none. The owner decides about the
+ * The address of a block is that of its first granule. 0 means none. The owner decides about the
  * content after the first word.
  */
 import { type CodeOf, codes } from '../../lib/codes.ts'
 import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
-import { PAGE_UNITS, Segments, UNIT_BYTES } from './segments.ts'
+import { PAGE_GRANULES, Segments, GRANULE_BYTES } from './segments.ts'
 
 /**
  * The content of a block, which tells who can move it. A `BlockType.Held` block has none yet.
@@ -35,19 +35,19 @@ const PREVIOUS_FREE = 2
 const TYPE_SHIFT = 2
 const TYPE_BITS = 3 << TYPE_SHIFT
 const FLAG_BITS = (1 << SIZE_SHIFT) - 1
-/** The last unit of a shared segment: a used block that ends merging and clearing. */
+/** The last granule of a shared segment: a used block that ends merging and clearing. */
 const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
 
 /**
  * A free block needs four words: length and flags, the next and the previous block in its list, and
  * its length again.
  */
-export const MIN_UNITS = 2
+export const MIN_GRANULES = 2
 /**
- * Extra units at the end of a block with its own segment, so that its entry can get an expiry in
+ * Extra granules at the end of a block with its own segment, so that its entry can get an expiry in
  * place.
  */
-const OWN_SLACK_UNITS = 2
+const OWN_SLACK_GRANULES = 2
 
 export class Arena extends Segments {
   readonly #free = new FreeLists(this)
@@ -58,40 +58,40 @@ export class Arena extends Segments {
 
   /** Size of all segments. Above the limit only after `setLimit`. */
   get takenBytes(): number {
-    return this.takenUnits * UNIT_BYTES
+    return this.takenGranules * GRANULE_BYTES
   }
 
   /** Size of the free blocks in the segments. */
   get freeBytes(): number {
-    return this.#free.units * UNIT_BYTES
+    return this.#free.granules * GRANULE_BYTES
   }
 
   /** After a lower limit, the owners of blocks free memory until `isOverLimit` is false. */
   setLimit(limitBytes: number): void {
-    this.limitUnits = Math.floor(limitBytes / UNIT_BYTES)
+    this.limitGranules = Math.floor(limitBytes / GRANULE_BYTES)
     if (this.isOverLimit && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
   }
 
   get isOverLimit(): boolean {
-    return this.takenUnits > this.limitUnits
+    return this.takenGranules > this.limitGranules
   }
 
   /** Memory that could still be allocated, if it were in one piece. Negative above the limit. */
-  get spareUnits(): number {
-    return this.#free.units + this.limitUnits - this.takenUnits
+  get spareGranules(): number {
+    return this.#free.granules + this.limitGranules - this.takenGranules
   }
 
   /** The largest block that shares a segment with others. */
-  get sharedUnits(): number {
-    return this.segmentUnits >>> 1
+  get sharedGranules(): number {
+    return this.segmentGranules >>> 1
   }
 
   /** How much of the limit a block of this length uses. */
-  chargeOf(units: number): number {
-    return units > this.sharedUnits ? ownUnits(units) : units
+  chargeOf(granules: number): number {
+    return granules > this.sharedGranules ? ownGranules(granules) : granules
   }
 
-  /** The length of a used block in units, which is at least the requested one. */
+  /** The length of a used block in granules, which is at least the requested one. */
   sizeOf(address: number): number {
     return (this.wordsOf(address)[this.wordAt(address)] as number) >>> SIZE_SHIFT
   }
@@ -103,18 +103,18 @@ export class Arena extends Segments {
   }
 
   /**
-   * A block of type `BlockType.Held` with at least `units`, or 0. Its content is undefined except
+   * A block of type `BlockType.Held` with at least `granules`, or 0. Its content is undefined except
    * for the first word.
    */
-  allocate(units: number): number {
-    if (units > this.sharedUnits) return this.#allocateOwn(units)
-    const block = this.allocateFree(units)
-    return block === 0 && this.#addShared(units) ? this.allocateFree(units) : block
+  allocate(granules: number): number {
+    if (granules > this.sharedGranules) return this.#allocateOwn(granules)
+    const block = this.allocateFree(granules)
+    return block === 0 && this.#addShared(granules) ? this.allocateFree(granules) : block
   }
 
   /** Like `allocate`, but adds no segment. */
-  allocateFree(units: number): number {
-    const wanted = Math.max(units, MIN_UNITS)
+  allocateFree(granules: number): number {
+    const wanted = Math.max(granules, MIN_GRANULES)
     const block = this.#free.find(wanted)
     if (block === 0) return 0
     this.#unlink(block)
@@ -122,16 +122,16 @@ export class Arena extends Segments {
     return block
   }
 
-  /** Whether there is a free block of `units`, or room for a segment with one. */
-  hasBlock(units: number): boolean {
-    if (units > this.sharedUnits) return this.takenUnits + ownUnits(units) <= this.limitUnits
-    return this.#free.find(units) !== 0 || this.#newSharedUnits(units) > 0
+  /** Whether there is a free block of `granules`, or room for a segment with one. */
+  hasBlock(granules: number): boolean {
+    if (granules > this.sharedGranules) return this.takenGranules + ownGranules(granules) <= this.limitGranules
+    return this.#free.find(granules) !== 0 || this.#newSharedGranules(granules) > 0
   }
 
-  /** A block of exactly `units` outside the limit. Valid until the next call, and never freed. */
-  scratch(units: number): number {
+  /** A block of exactly `granules` outside the limit. Valid until the next call, and never freed. */
+  scratch(granules: number): number {
     const block = this.scratchBlock
-    this.#setSize(block, units)
+    this.#setSize(block, granules)
     return block
   }
 
@@ -149,19 +149,19 @@ export class Arena extends Segments {
     const words = this.words[segment] as Uint32Array
     const header = words[this.wordAt(address)] as number
     let start = address
-    let units = header >>> SIZE_SHIFT
-    const next = address + units
+    let granules = header >>> SIZE_SHIFT
+    const next = address + granules
     if (this.#isFree(next)) {
       this.#unlink(next)
-      units += this.sizeOf(next)
+      granules += this.sizeOf(next)
     }
     if ((header & PREVIOUS_FREE) !== 0) {
       start = address - (words[this.wordAt(address) - 1] as number)
       this.#unlink(start)
-      units += this.sizeOf(start)
+      granules += this.sizeOf(start)
     }
-    this.#link(start, units)
-    if (this.#isWhole(start, units)) {
+    this.#link(start, granules)
+    if (this.#isWhole(start, granules)) {
       this.#emptySegments++
       if (this.#emptySegments > 1 || this.isOverLimit) this.#releaseEmpty(start)
     }
@@ -171,10 +171,10 @@ export class Arena extends Segments {
    * Frees the end of a block if it is large enough for a block. Not for segments with a single
    * block.
    */
-  shrink(address: number, units: number): void {
+  shrink(address: number, granules: number): void {
     const size = this.sizeOf(address)
     if (this.isOwn(address)) return
-    const kept = this.split(address, units)
+    const kept = this.split(address, granules)
     if (kept < size) this.free(address + kept)
   }
 
@@ -182,10 +182,10 @@ export class Arena extends Segments {
    * Makes the end of a used block a held one, if it is large enough for a block. Returns the length
    * of the first part.
    */
-  split(address: number, units: number): number {
+  split(address: number, granules: number): number {
     const size = this.sizeOf(address)
-    const kept = Math.max(units, MIN_UNITS)
-    if (size - kept < MIN_UNITS) return size
+    const kept = Math.max(granules, MIN_GRANULES)
+    if (size - kept < MIN_GRANULES) return size
     this.#setSize(address, kept)
     const rest = address + kept
     this.wordsOf(rest)[this.wordAt(rest)] = ((size - kept) << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
@@ -198,7 +198,7 @@ export class Arena extends Segments {
   }
 
   /**
-   * Frees the last block of a segment, and releases its memory. Returns the number of units that
+   * Frees the last block of a segment, and releases its memory. Returns the number of granules that
    * were copied for this.
    */
   truncate(last: number): number {
@@ -222,8 +222,8 @@ export class Arena extends Segments {
   emptiestSegment(minShare: number): number {
     let first = 0
     for (let segment = 0, highest = minShare; segment < this.words.length; segment++) {
-      const block = segment * this.segmentUnits + 1
-      const share = this.isShared(segment) ? this.#free.unitsIn(segment) / this.blockUnitsAt(block) : 0
+      const block = segment * this.segmentGranules + 1
+      const share = this.isShared(segment) ? this.#free.granulesIn(segment) / this.blockGranulesAt(block) : 0
       if (share <= highest) continue
       first = block
       highest = share
@@ -232,22 +232,22 @@ export class Arena extends Segments {
   }
 
   /** Extends a block in place if the next one is free. */
-  grow(address: number, units: number): boolean {
+  grow(address: number, granules: number): boolean {
     if (this.isOwn(address)) return false
     const size = this.sizeOf(address)
     const next = address + size
     if (!this.#isFree(next)) return false
     const together = size + this.sizeOf(next)
-    if (together < units) return false
+    if (together < granules) return false
     this.#unlink(next)
     this.#setPreviousFree(address + together, false)
     this.#setSize(address, together)
-    this.shrink(address, units)
+    this.shrink(address, granules)
     return true
   }
 
   /** The total length of all blocks in the segment of a block. */
-  blockUnitsAt(address: number): number {
+  blockGranulesAt(address: number): number {
     return (this.wordsOf(address).length >>> 1) - 2
   }
 
@@ -257,34 +257,34 @@ export class Arena extends Segments {
    */
   runStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
-    if (fromStart) return segment * this.segmentUnits + 1
+    if (fromStart) return segment * this.segmentGranules + 1
     const words = this.words[segment] as Uint32Array
     const at = this.wordAt(address)
     return ((words[at] as number) & PREVIOUS_FREE) !== 0 ? address - (words[at - 1] as number) : address
   }
 
-  /** Whether the segment has `units` from the start of this block on. */
-  reaches(address: number, units: number): boolean {
-    return (address & this.mask) - 1 + units <= this.blockUnitsAt(address)
+  /** Whether the segment has `granules` from the start of this block on. */
+  reaches(address: number, granules: number): boolean {
+    return (address & this.mask) - 1 + granules <= this.blockGranulesAt(address)
   }
 
   /**
-   * Clears the blocks from `start` on until there is one block of `units`. See `lengthen`. Returns
+   * Clears the blocks from `start` on until there is one block of `granules`. See `lengthen`. Returns
    * 0 if that is impossible. The cleared blocks are free then.
    */
-  clear(start: number, units: number, evacuate: (address: number, type: BlockType) => boolean): number {
-    const cleared = this.lengthen(start, 0, units, evacuate)
+  clear(start: number, granules: number, evacuate: (address: number, type: BlockType) => boolean): number {
+    const cleared = this.lengthen(start, 0, granules, evacuate)
     if (cleared === 0) return 0
-    if (cleared < units) {
+    if (cleared < granules) {
       this.free(start)
       return 0
     }
-    this.shrink(start, units)
+    this.shrink(start, granules)
     return start
   }
 
   /**
-   * Extends the cleared block at `start`, which has `cleared` units, until it has `units`. Returns
+   * Extends the cleared block at `start`, which has `cleared` granules, until it has `granules`. Returns
    * its new length, which is shorter if the segment ends or a block cannot be freed. `evacuate`
    * frees a used block, for example by moving its entry, and returns whether it did. The cleared
    * block has the type `BlockType.Held` and can be extended again. O(blocks in the way).
@@ -292,13 +292,13 @@ export class Arena extends Segments {
   lengthen(
     start: number,
     cleared: number,
-    units: number,
+    granules: number,
     evacuate: (address: number, type: BlockType) => boolean,
   ): number {
     const segment = start >>> this.shift
-    const end = segment * this.segmentUnits + ((this.words[segment] as Uint32Array).length >>> 1) - 1
+    const end = segment * this.segmentGranules + ((this.words[segment] as Uint32Array).length >>> 1) - 1
     let length = cleared
-    while (length < units) {
+    while (length < granules) {
       const at = start + length
       if (at >= end) break
       if (this.#isFree(at)) {
@@ -330,38 +330,38 @@ export class Arena extends Segments {
     this.#emptySegments = 0
   }
 
-  #allocateOwn(units: number): number {
-    const taken = ownUnits(units)
-    if (this.takenUnits + taken > this.limitUnits && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
+  #allocateOwn(granules: number): number {
+    const taken = ownGranules(granules)
+    if (this.takenGranules + taken > this.limitGranules && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
     const segment = this.addSegment(taken, true)
     if (segment < 0) return 0
     const words = this.words[segment] as Uint32Array
     words[2] = ((taken - 1) << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
-    return segment * this.segmentUnits + 1
+    return segment * this.segmentGranules + 1
   }
 
   /** The length of a new segment for a block of `wanted`. 0 if the limit leaves too little. */
-  #newSharedUnits(wanted: number): number {
-    const units = Math.min(this.segmentUnits, this.limitUnits - this.takenUnits)
-    return units < PAGE_UNITS || units - 2 < wanted ? 0 : units
+  #newSharedGranules(wanted: number): number {
+    const granules = Math.min(this.segmentGranules, this.limitGranules - this.takenGranules)
+    return granules < PAGE_GRANULES || granules - 2 < wanted ? 0 : granules
   }
 
-  /** The first unit is unused, and the last one is `END`. */
+  /** The first granule is unused, and the last one is `END`. */
   #addShared(wanted: number): boolean {
-    const units = this.#newSharedUnits(wanted)
-    const segment = units === 0 ? -1 : this.addSegment(units, false)
+    const granules = this.#newSharedGranules(wanted)
+    const segment = granules === 0 ? -1 : this.addSegment(granules, false)
     if (segment < 0) return false
     const words = this.words[segment] as Uint32Array
-    words[2 * units - 2] = END
+    words[2 * granules - 2] = END
     this.#free.addSegment(segment)
     this.#emptySegments++
-    this.#link(segment * this.segmentUnits + 1, units - 2)
+    this.#link(segment * this.segmentGranules + 1, granules - 2)
     return true
   }
 
   /** Whether a free block covers its whole segment. */
-  #isWhole(block: number, units: number): boolean {
-    return units === (this.wordsOf(block).length >>> 1) - 2
+  #isWhole(block: number, granules: number): boolean {
+    return granules === (this.wordsOf(block).length >>> 1) - 2
   }
 
   #releaseEmpty(block: number): void {
@@ -373,33 +373,33 @@ export class Arena extends Segments {
   /** There must be one. */
   #anyEmpty(): number {
     for (let segment = 0; ; segment++) {
-      const block = segment * this.segmentUnits + 1
+      const block = segment * this.segmentGranules + 1
       if (this.isShared(segment) && this.#isFree(block) && this.#isWhole(block, this.sizeOf(block))) return block
     }
   }
 
   /** Marks a free block as used and frees the part that is not needed. */
-  #use(block: number, units: number, size: number): void {
+  #use(block: number, granules: number, size: number): void {
     if (this.#isWhole(block, size)) this.#emptySegments--
     const at = this.wordAt(block)
     const words = this.wordsOf(block)
-    const rest = size - units
-    if (rest < MIN_UNITS) {
+    const rest = size - granules
+    if (rest < MIN_GRANULES) {
       words[at] = (size << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
       this.#setPreviousFree(block + size, false)
       return
     }
-    words[at] = (units << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
-    this.#link(block + units, rest)
+    words[at] = (granules << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
+    this.#link(block + granules, rest)
   }
 
-  #link(block: number, units: number): void {
+  #link(block: number, granules: number): void {
     const words = this.wordsOf(block)
     const at = this.wordAt(block)
-    words[at] = (units << SIZE_SHIFT) | FREE
-    words[at + 2 * units - 1] = units
-    this.#free.add(block, units)
-    this.#setPreviousFree(block + units, true)
+    words[at] = (granules << SIZE_SHIFT) | FREE
+    words[at + 2 * granules - 1] = granules
+    this.#free.add(block, granules)
+    this.#setPreviousFree(block + granules, true)
   }
 
   /** Removes a free block from its list. */
@@ -411,10 +411,10 @@ export class Arena extends Segments {
     return ((this.wordsOf(address)[this.wordAt(address)] as number) & FREE) !== 0
   }
 
-  #setSize(address: number, units: number): void {
+  #setSize(address: number, granules: number): void {
     const words = this.wordsOf(address)
     const at = this.wordAt(address)
-    words[at] = (units << SIZE_SHIFT) | ((words[at] as number) & FLAG_BITS)
+    words[at] = (granules << SIZE_SHIFT) | ((words[at] as number) & FLAG_BITS)
   }
 
   #setPreviousFree(address: number, free: boolean): void {
@@ -424,6 +424,6 @@ export class Arena extends Segments {
   }
 }
 
-function ownUnits(units: number): number {
-  return Math.ceil((units + 1 + OWN_SLACK_UNITS) / PAGE_UNITS) * PAGE_UNITS
+function ownGranules(granules: number): number {
+  return Math.ceil((granules + 1 + OWN_SLACK_GRANULES) / PAGE_GRANULES) * PAGE_GRANULES
 }

@@ -13,8 +13,8 @@
  * A rest of the gap stays in its place until the pass ends. A new pass begins at the start of a
  * segment, and would slide all blocks again that the last one has moved together.
  */
-import { type Arena, type BlockType, MIN_UNITS } from './arena.ts'
-import { PAGE_UNITS } from './segments.ts'
+import { type Arena, type BlockType, MIN_GRANULES } from './arena.ts'
+import { PAGE_GRANULES } from './segments.ts'
 
 /** A segment with less free memory is not worth the moves. Below the reserve of the store. */
 const MIN_FREE_SHARE = 1 / 256
@@ -25,10 +25,10 @@ type Move = (from: number, to: number, type: BlockType) => void
 export class Compactor {
   readonly #arena: Arena
   readonly #move: Move
-  /** A held block, unless `gapUnits` is 0. */
+  /** A held block, unless `gapGranules` is 0. */
   #gap = 0
   /** Free memory that the arena counts as used. */
-  gapUnits = 0
+  gapGranules = 0
   /** Whether a block was cut from the gap since it entered its segment. */
   #hasServed = false
   /** The block that is sliding, outside its segment. 0: none. */
@@ -43,17 +43,17 @@ export class Compactor {
   }
 
   /** Whether `allocate` would succeed. */
-  hasBlock(units: number): boolean {
-    return this.#isInGap(units) || this.#arena.hasBlock(units)
+  hasBlock(granules: number): boolean {
+    return this.#isInGap(granules) || this.#arena.hasBlock(granules)
   }
 
   /** Like `Arena.allocate`, but also uses the gap. */
-  allocate(units: number): number {
-    if (!this.#isInGap(units)) return this.#arena.allocate(units)
-    const free = this.#arena.allocateFree(units)
+  allocate(granules: number): number {
+    if (!this.#isInGap(granules)) return this.#arena.allocate(granules)
+    const free = this.#arena.allocateFree(granules)
     if (free !== 0) return free
     this.#hasServed = true
-    return this.#cut(units)
+    return this.#cut(granules)
   }
 
   /**
@@ -63,38 +63,38 @@ export class Compactor {
   step(isForSmall: boolean): number {
     const arena = this.#arena
     this.#cost = 1
-    if (this.gapUnits === 0) return this.#begin() ? this.#cost : 0
+    if (this.gapGranules === 0) return this.#begin() ? this.#cost : 0
     if (!arena.isLast(this.#gap)) this.#advance()
     else if (isForSmall && this.#hasServed) this.release(this.#gap)
     else {
-      this.#cost += arena.truncate(this.#gap) / PAGE_UNITS
-      this.gapUnits = 0
+      this.#cost += arena.truncate(this.#gap) / PAGE_GRANULES
+      this.gapGranules = 0
     }
     return this.#cost
   }
 
   /** Returns the gap to the arena, except for the rest from which the pass continues. */
   pause(): void {
-    if (this.gapUnits === 0) return
-    this.#arena.shrink(this.#gap, MIN_UNITS)
-    this.gapUnits = this.#arena.sizeOf(this.#gap)
+    if (this.gapGranules === 0) return
+    this.#arena.shrink(this.#gap, MIN_GRANULES)
+    this.gapGranules = this.#arena.sizeOf(this.#gap)
   }
 
   /** If `block` is the gap: frees it, ends the pass and returns true. */
   release(block: number): boolean {
-    if (this.gapUnits === 0 || block !== this.#gap) return false
+    if (this.gapGranules === 0 || block !== this.#gap) return false
     this.#arena.free(block)
-    this.gapUnits = 0
+    this.gapGranules = 0
     return true
   }
 
   /** The arena was reset. */
   reset(): void {
-    this.gapUnits = 0
+    this.gapGranules = 0
   }
 
-  #isInGap(units: number): boolean {
-    return units + MIN_UNITS <= this.gapUnits && units <= this.#arena.sharedUnits
+  #isInGap(granules: number): boolean {
+    return granules + MIN_GRANULES <= this.gapGranules && granules <= this.#arena.sharedGranules
   }
 
   /** Opens the gap at the first block that is free or can move to a free one. */
@@ -103,13 +103,13 @@ export class Compactor {
     this.#gap = arena.emptiestSegment(MIN_FREE_SHARE)
     if (this.#gap === 0) return false
     this.#hasServed = false
-    for (this.#advance(); this.gapUnits === 0; this.#advance()) this.#gap += arena.sizeOf(this.#gap)
+    for (this.#advance(); this.gapGranules === 0; this.#advance()) this.#gap += arena.sizeOf(this.#gap)
     return true
   }
 
   #advance(): void {
     const arena = this.#arena
-    this.gapUnits = arena.lengthen(this.#gap, this.gapUnits, this.gapUnits + 1, this.#evacuate)
+    this.gapGranules = arena.lengthen(this.#gap, this.gapGranules, this.gapGranules + 1, this.#evacuate)
     if (this.#liftedType === null) return
     this.#move(this.#lifted, this.#cut(arena.sizeOf(this.#lifted)), this.#liftedType)
     this.#liftedType = null
@@ -117,26 +117,26 @@ export class Compactor {
 
   readonly #evacuate = (address: number, type: BlockType): boolean => {
     const arena = this.#arena
-    const units = arena.sizeOf(address)
-    let to = arena.allocateFree(units)
+    const granules = arena.sizeOf(address)
+    let to = arena.allocateFree(granules)
     if (to === 0) {
-      if (this.gapUnits === 0) return false
+      if (this.gapGranules === 0) return false
       // The old and the new place may overlap, and the indexes read both during a move.
-      to = this.#lifted = arena.scratch(units)
+      to = this.#lifted = arena.scratch(granules)
       this.#liftedType = type
     }
     this.#move(address, to, type)
     arena.free(address)
-    this.#cost += units / PAGE_UNITS
+    this.#cost += granules / PAGE_GRANULES
     return true
   }
 
   /** Takes a block from the start of the gap. */
-  #cut(units: number): number {
+  #cut(granules: number): number {
     const block = this.#gap
-    const taken = this.#arena.split(block, units)
+    const taken = this.#arena.split(block, granules)
     this.#gap += taken
-    this.gapUnits -= taken
+    this.gapGranules -= taken
     return block
   }
 }

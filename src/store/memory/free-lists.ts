@@ -24,9 +24,9 @@ export class FreeLists {
   readonly #heads = new Uint32Array(LIST_COUNT)
   readonly #bitmap = new Uint32Array(LIST_COUNT / 32)
   /** Total length of all free blocks. */
-  units = 0
+  granules = 0
   /** The same by segment. */
-  #unitsIn = new Uint32Array(0)
+  #granulesIn = new Uint32Array(0)
 
   constructor(segments: Segments) {
     this.#segments = segments
@@ -34,30 +34,30 @@ export class FreeLists {
 
   /** Must be called before the first block of a segment is added. */
   addSegment(segment: number): void {
-    if (segment < this.#unitsIn.length) return
+    if (segment < this.#granulesIn.length) return
     const longer = new Uint32Array(2 * (segment + 1))
-    longer.set(this.#unitsIn)
-    this.#unitsIn = longer
+    longer.set(this.#granulesIn)
+    this.#granulesIn = longer
   }
 
-  unitsIn(segment: number): number {
-    return this.#unitsIn[segment] as number
+  granulesIn(segment: number): number {
+    return this.#granulesIn[segment] as number
   }
 
-  add(block: number, units: number): void {
+  add(block: number, granules: number): void {
     const words = this.#segments.wordsOf(block)
     const at = this.#segments.wordAt(block)
-    const list = listOf(units)
+    const list = listOf(granules)
     const head = this.#heads[list] as number
     words[at + NEXT] = head
     words[at + PREVIOUS] = 0
     if (head !== 0) this.#segments.wordsOf(head)[this.#segments.wordAt(head) + PREVIOUS] = block
     this.#heads[list] = block
     this.#bitmap[list >>> 5] = (this.#bitmap[list >>> 5] as number) | (1 << (list & 31))
-    this.#count(block, units)
+    this.#count(block, granules)
   }
 
-  remove(block: number, units: number): void {
+  remove(block: number, granules: number): void {
     const words = this.#segments.wordsOf(block)
     const at = this.#segments.wordAt(block)
     const next = words[at + NEXT] as number
@@ -66,19 +66,19 @@ export class FreeLists {
     if (previous !== 0) {
       this.#segments.wordsOf(previous)[this.#segments.wordAt(previous) + NEXT] = next
     } else {
-      const list = listOf(units)
+      const list = listOf(granules)
       this.#heads[list] = next
       if (next === 0) this.#bitmap[list >>> 5] = (this.#bitmap[list >>> 5] as number) & ~(1 << (list & 31))
     }
-    this.#count(block, -units)
+    this.#count(block, -granules)
   }
 
-  /** A block of at least `units`, which stays in its list, or 0. */
-  find(units: number): number {
-    const list = listOf(units)
+  /** A block of at least `granules`, which stays in its list, or 0. */
+  find(granules: number): number {
+    const list = listOf(granules)
     let block = this.#heads[list] as number
     for (let tries = 0; block !== 0 && tries < TRIES; tries++) {
-      if ((this.#segments.wordsOf(block)[this.#segments.wordAt(block)] as number) >>> SIZE_SHIFT >= units) return block
+      if ((this.#segments.wordsOf(block)[this.#segments.wordAt(block)] as number) >>> SIZE_SHIFT >= granules) return block
       block = this.#segments.wordsOf(block)[this.#segments.wordAt(block) + NEXT] as number
     }
     // All blocks of the following lists are large enough.
@@ -94,23 +94,23 @@ export class FreeLists {
   reset(): void {
     this.#heads.fill(0)
     this.#bitmap.fill(0)
-    this.#unitsIn.fill(0)
-    this.units = 0
+    this.#granulesIn.fill(0)
+    this.granules = 0
   }
 
-  #count(block: number, units: number): void {
+  #count(block: number, granules: number): void {
     const segment = block >>> this.#segments.shift
-    this.#unitsIn[segment] = (this.#unitsIn[segment] as number) + units
-    this.units += units
+    this.#granulesIn[segment] = (this.#granulesIn[segment] as number) + granules
+    this.granules += granules
   }
 }
 
 /**
- * Blocks below 16 units have a list for each length, larger ones 16 lists for each power of two. In
+ * Blocks below 16 granules have a list for each length, larger ones 16 lists for each power of two. In
  * ascending order.
  */
-function listOf(units: number): number {
-  if (units < 16) return units
-  const log = 31 - Math.clz32(units)
-  return (log - 3) * 16 + ((units >>> (log - 4)) & 15)
+function listOf(granules: number): number {
+  if (granules < 16) return granules
+  const log = 31 - Math.clz32(granules)
+  return (log - 3) * 16 + ((granules >>> (log - 4)) & 15)
 }

@@ -16,7 +16,7 @@ import { type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
-import { UNIT_BYTES } from './segments.ts'
+import { GRANULE_BYTES } from './segments.ts'
 import type { WriterIds } from './writer-ids.ts'
 
 export const MAX_VALUE_BYTES = 2 ** 26 - 1
@@ -32,13 +32,13 @@ const NEXT = 8
 const PREVIOUS = 9
 
 /**
- * The words that `prefetch` reads. They exist even in the shortest entry, including the unit after
- * it. Every entry is followed by another unit.
+ * The words that `prefetch` reads. They exist even in the shortest entry, including the granule after
+ * it. Every entry is followed by another granule.
  */
 const HEAD_WORD = 4
 const KEY_WORD = 9
 
-const UNIT_SHIFT = Math.log2(UNIT_BYTES)
+const GRANULE_SHIFT = Math.log2(GRANULE_BYTES)
 const HEADER_BYTES = 24
 const TEMPORARY_BYTES = 16
 
@@ -72,18 +72,18 @@ export class RecordLayout {
   }
 
   /** Size of the block for an entry. */
-  unitsFor(entry: Entry): number {
+  granulesFor(entry: Entry): number {
     const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0)
     if (entry.tagsLength > 0) {
       const words = Math.ceil((fixed + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
-      return Math.ceil((4 * words + entry.tagsLength) / UNIT_BYTES)
+      return Math.ceil((4 * words + entry.tagsLength) / GRANULE_BYTES)
     }
-    return Math.ceil((fixed + entry.bytes) / UNIT_BYTES)
+    return Math.ceil((fixed + entry.bytes) / GRANULE_BYTES)
   }
 
   /** The largest block for an entry whose key and value have `bytes`. */
-  mostUnitsFor(bytes: number): number {
-    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + bytes) / UNIT_BYTES)
+  mostGranulesFor(bytes: number): number {
+    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + bytes) / GRANULE_BYTES)
   }
 
   /**
@@ -93,8 +93,8 @@ export class RecordLayout {
   write(address: number, entry: Entry, writer: number): void {
     const arena = this.#arena
     const words = arena.words[address >>> arena.shift] as Uint32Array
-    const unit = address & arena.mask
-    const at = unit << 1
+    const granule = address & arena.mask
+    const at = granule << 1
     const keyLength = entry.keyEnd - entry.keyStart
     const valueLength = entry.valueEnd - entry.valueStart
     const temporary = isTemporary(entry)
@@ -107,7 +107,7 @@ export class RecordLayout {
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0)
     words[at + KEY] = keyLength | (writer << WRITER_SHIFT)
-    let to = unit * UNIT_BYTES + HEADER_BYTES
+    let to = granule * GRANULE_BYTES + HEADER_BYTES
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
@@ -141,11 +141,11 @@ export class RecordLayout {
     const valueLength = valueEnd - valueStart
     const expires = entry.expiresAtMs !== NEVER
     const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    const units = (header + keyLength + valueLength + UNIT_BYTES - 1) >>> UNIT_SHIFT
+    const granules = (header + keyLength + valueLength + GRANULE_BYTES - 1) >>> GRANULE_SHIFT
     const hasValue = this.hasValue(address, entry)
     if (
       key >>> WRITER_SHIFT !== writer ||
-      (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
+      (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== granules || granules > arena.sharedGranules)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT | TAGGED_BIT)) !==
         (expires ? TEMPORARY_BIT : 0) ||
       entry.tagsLength > 0 ||
@@ -176,7 +176,7 @@ export class RecordLayout {
   /** Where `write` puts the value, in `bytesOf`. */
   valueStartFor(address: number, entry: Entry): number {
     const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    return (address & this.#arena.mask) * UNIT_BYTES + header + entry.keyEnd - entry.keyStart
+    return (address & this.#arena.mask) * GRANULE_BYTES + header + entry.keyEnd - entry.keyStart
   }
 
   /** Whether the value of `entry` is the stored one itself, which was changed in place. */
@@ -189,12 +189,12 @@ export class RecordLayout {
     const arena = this.#arena
     const words = arena.words[address >>> arena.shift] as Uint32Array
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
-    const unit = address & arena.mask
-    const at = unit << 1
+    const granule = address & arena.mask
+    const at = granule << 1
     const value = words[at + VALUE] as number
     const key = words[at + KEY] as number
     const high = words[at + MS_HIGH] as number
-    let keyStart = unit * UNIT_BYTES + HEADER_BYTES
+    let keyStart = granule * GRANULE_BYTES + HEADER_BYTES
     into.expiresAtMs = NEVER
     if ((value & TEMPORARY_BIT) !== 0) {
       keyStart += TEMPORARY_BYTES
@@ -356,7 +356,7 @@ export class RecordLayout {
   /** Start of the key in `bytesOf`. */
   keyStart(address: number): number {
     const header = this.isTemporary(address) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    return (address & this.#arena.mask) * UNIT_BYTES + header
+    return (address & this.#arena.mask) * GRANULE_BYTES + header
   }
 
   keyLength(address: number): number {

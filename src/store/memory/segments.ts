@@ -1,7 +1,7 @@
 /**
  * Segments: the memory of the arena outside the JavaScript heap, allocated and released as needed.
  *
- * An address has 32 bits: the number of a segment and a unit of 8 bytes in it. Words and bytes are
+ * An address has 32 bits: the number of a segment and a granule of 8 bytes in it. Words and bytes are
  * at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset `address & mask`.
  * Shared segments have many blocks and the same length, unless the limit left less or their free
  * end was cut off. A segment with a single block is as long as the block, in whole pages.
@@ -10,8 +10,8 @@ import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { garbage } from '../../lib/garbage.ts'
 
-export const UNIT_BYTES = 8
-export const PAGE_UNITS: number = 4096 / UNIT_BYTES
+export const GRANULE_BYTES = 8
+export const PAGE_GRANULES: number = 4096 / GRANULE_BYTES
 const NO_WORDS = new Uint32Array(0)
 /**
  * The segment for a block that is on its way to another place. It is outside the limit, and the
@@ -26,23 +26,23 @@ export class Segments {
   readonly shift: number
   readonly mask: number
   /** Of a whole shared segment. */
-  readonly segmentUnits: number
-  /** May be lowered below `takenUnits`. Then no segment is added until enough are released. */
-  limitUnits: number
+  readonly segmentGranules: number
+  /** May be lowered below `takenGranules`. Then no segment is added until enough are released. */
+  limitGranules: number
   /** By number: whether the segment has a single block. */
   readonly #own: boolean[] = [true]
   readonly #buffers = new Set<ArrayBufferLike>()
   readonly #unused: number[] = []
   /** Total length. Above the limit only after the limit was lowered. */
-  takenUnits = 0
+  takenGranules = 0
 
   /** `segmentBytes` is a power of two from 1 KiB to 16 MiB. */
   constructor(limitBytes: number, segmentBytes: number) {
-    this.segmentUnits = segmentBytes / UNIT_BYTES
-    this.shift = Math.log2(this.segmentUnits)
+    this.segmentGranules = segmentBytes / GRANULE_BYTES
+    this.shift = Math.log2(this.segmentGranules)
     assert(Number.isInteger(this.shift), 'segments are a power of two')
-    this.mask = this.segmentUnits - 1
-    this.limitUnits = Math.floor(limitBytes / UNIT_BYTES)
+    this.mask = this.segmentGranules - 1
+    this.limitGranules = Math.floor(limitBytes / GRANULE_BYTES)
   }
 
   wordsOf(address: number): Uint32Array {
@@ -55,32 +55,32 @@ export class Segments {
   }
 
   /** The number of a new segment, or -1 if the limit or the range of addresses is exceeded. */
-  protected addSegment(units: number, own: boolean): number {
-    if (this.takenUnits + units > this.limitUnits) return -1
+  protected addSegment(granules: number, own: boolean): number {
+    if (this.takenGranules + granules > this.limitGranules) return -1
     const segment = this.#unused.pop() ?? this.words.length
-    if ((segment + 1) * this.segmentUnits > 2 ** 32) {
+    if ((segment + 1) * this.segmentGranules > 2 ** 32) {
       this.#unused.push(segment)
       return -1
     }
-    this.#provide(segment, units)
+    this.#provide(segment, granules)
     this.#own[segment] = own
-    this.takenUnits += units
+    this.takenGranules += granules
     return segment
   }
 
-  /** Keeps the first `units` of a segment, in a new buffer. */
-  protected shortenSegment(segment: number, units: number): void {
+  /** Keeps the first `granules` of a segment, in a new buffer. */
+  protected shortenSegment(segment: number, granules: number): void {
     const words = this.words[segment] as Uint32Array
-    this.takenUnits -= (words.length >>> 1) - units
+    this.takenGranules -= (words.length >>> 1) - granules
     this.#buffers.delete(words.buffer)
-    this.#provide(segment, units).set(words.subarray(0, 2 * units))
+    this.#provide(segment, granules).set(words.subarray(0, 2 * granules))
     garbage.discard(words.buffer)
   }
 
   /** The address of the only block of the scratch segment. */
   protected get scratchBlock(): number {
-    if (this.words[SCRATCH] === NO_WORDS) this.#provide(SCRATCH, this.segmentUnits)
-    return SCRATCH * this.segmentUnits + 1
+    if (this.words[SCRATCH] === NO_WORDS) this.#provide(SCRATCH, this.segmentGranules)
+    return SCRATCH * this.segmentGranules + 1
   }
 
   /**
@@ -95,17 +95,17 @@ export class Segments {
     this.#provide(address >>> this.shift, words.length >>> 1, buffer)[at] = words[at] as number
   }
 
-  #provide(segment: number, units: number, buffer: ArrayBufferLike = new ArrayBuffer(units * UNIT_BYTES)): Uint32Array {
-    const words = new Uint32Array(buffer, 0, 2 * units)
+  #provide(segment: number, granules: number, buffer: ArrayBufferLike = new ArrayBuffer(granules * GRANULE_BYTES)): Uint32Array {
+    const words = new Uint32Array(buffer, 0, 2 * granules)
     this.words[segment] = words
-    this.bytes[segment] = Buffer.from(buffer, 0, units * UNIT_BYTES)
+    this.bytes[segment] = Buffer.from(buffer, 0, granules * GRANULE_BYTES)
     this.#buffers.add(buffer)
     return words
   }
 
   protected releaseSegment(segment: number): void {
     const words = this.words[segment] as Uint32Array
-    this.takenUnits -= words.length >>> 1
+    this.takenGranules -= words.length >>> 1
     this.#buffers.delete(words.buffer)
     this.words[segment] = NO_WORDS
     this.bytes[segment] = NO_BYTES
@@ -138,6 +138,6 @@ export class Segments {
     this.bytes[SCRATCH] = NO_BYTES
     this.#unused.length = 0
     this.#buffers.clear()
-    this.takenUnits = 0
+    this.takenGranules = 0
   }
 }

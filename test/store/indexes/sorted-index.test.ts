@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom, shuffle } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
-import { LEAF_UNITS } from '../../../src/store/indexes/leaves.ts'
+import { LEAF_GRANULES } from '../../../src/store/indexes/leaves.ts'
 import { SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
 import { Arena, BlockType } from '../../../src/store/memory/arena.ts'
 import { RecordLayout } from '../../../src/store/memory/record-layout.ts'
@@ -35,7 +35,7 @@ class Bench {
   add(key: string): void {
     if (this.held.has(key)) return
     const address = this.#write(key)
-    if (this.#leaf === 0) this.#leaf = this.arena.allocate(LEAF_UNITS)
+    if (this.#leaf === 0) this.#leaf = this.arena.allocate(LEAF_GRANULES)
     if (this.order.insert(address, this.#leaf)) this.#leaf = 0
     this.held.set(key, address)
   }
@@ -83,7 +83,7 @@ class Bench {
 
   #write(key: string): number {
     const entry = this.#entry.setKey(latin1(key)).setVersion(1, 0, 'w')
-    const address = this.arena.allocate(this.#records.unitsFor(entry))
+    const address = this.arena.allocate(this.#records.granulesFor(entry))
     this.#records.write(address, entry, this.#writers.acquire('w'))
     this.arena.setType(address, BlockType.Entry)
     return address

@@ -32,11 +32,11 @@ test('blocks never overlap after any allocations, releases and changes of size, 
       const dice = random.next()
       const any = [...held.keys()][randomBelow(random, Math.max(1, held.size))]
       if (dice < 0.5 || any === undefined) {
-        const units = 1 + Math.floor(6_000 * random.next() ** 5)
-        const block = arena.allocate(units)
+        const granules = 1 + Math.floor(6_000 * random.next() ** 5)
+        const block = arena.allocate(granules)
         if (block === 0) refused++
         else {
-          assert.ok(arena.sizeOf(block) >= units)
+          assert.ok(arena.sizeOf(block) >= granules)
           held.set(block, step)
           mark(arena, block, step)
         }
@@ -53,14 +53,14 @@ test('blocks never overlap after any allocations, releases and changes of size, 
           mark(arena, any, held.get(any) as number)
         }
       } else if (!arena.isOwn(any)) {
-        const units = 1 + randomBelow(random, 300)
-        const block = arena.clear(arena.runStart(any, false), units, (address) => {
+        const granules = 1 + randomBelow(random, 300)
+        const block = arena.clear(arena.runStart(any, false), granules, (address) => {
           assert.ok(held.has(address), 'asked for what is held only')
           arena.free(address)
           return held.delete(address)
         })
         if (block !== 0) {
-          assert.ok(arena.sizeOf(block) >= units)
+          assert.ok(arena.sizeOf(block) >= granules)
           held.set(block, step)
           mark(arena, block, step)
         }
@@ -72,27 +72,27 @@ test('blocks never overlap after any allocations, releases and changes of size, 
     assert.ok(refused > 0, 'the limit was reached')
     for (const block of held.keys()) arena.free(block)
     assert.ok(arena.takenBytes <= SEGMENT_BYTES, 'one empty segment may stay')
-    assert.is(arena.spareUnits, arena.limitUnits - (arena.takenBytes === 0 ? 0 : 2))
+    assert.is(arena.spareGranules, arena.limitGranules - (arena.takenBytes === 0 ? 0 : 2))
   }
 })
 
 test('blocks are moved only up to the next fixed one, and their memory is free afterwards', () => {
   const arena = new Arena(LIMIT_BYTES, SEGMENT_BYTES)
   const blocks = Array.from({ length: 10 }, () => arena.allocate(10))
-  const spare = arena.spareUnits
+  const spare = arena.spareGranules
   const block = arena.clear(blocks[0] as number, 50, (address) => {
     if (address === blocks[3]) return false
     arena.free(address)
     return true
   })
   assert.is(block, 0)
-  assert.is(arena.spareUnits, spare + 30)
+  assert.is(arena.spareGranules, spare + 30)
   assert.is(arena.allocate(30), blocks[0])
 })
 
 test('a block over half a segment has its own segment, which is released with it', () => {
   const arena = new Arena(LIMIT_BYTES, SEGMENT_BYTES)
-  const block = arena.allocate(arena.sharedUnits + 1)
+  const block = arena.allocate(arena.sharedGranules + 1)
   assert.ok(arena.isOwn(block))
   assert.ok(arena.takenBytes < SEGMENT_BYTES)
   arena.free(block)
@@ -103,7 +103,7 @@ test('a block over half a segment has its own segment, which is released with it
 test('the memory of a released or shortened segment is freed without a collection', async () => {
   freeDiscardedBuffers()
   const arena = new Arena(LIMIT_BYTES, SEGMENT_BYTES)
-  const [kept, own] = [arena.allocate(arena.segmentUnits), arena.allocate(arena.segmentUnits)]
+  const [kept, own] = [arena.allocate(arena.segmentGranules), arena.allocate(arena.segmentGranules)]
   arena.allocate(100)
   const last = arena.allocate(100)
   const segments = [kept, own, last].map((block) => arena.wordsOf(block))
