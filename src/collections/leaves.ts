@@ -159,10 +159,10 @@ export class Leaves {
     for (let leaf = 0; leaf < leaves; leaf++)
       blockOrder[leaf] = uint32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
     blockOrder.subarray(0, leaves).sort()
-    // Adjacent blocks are moved as one run, which ends at `runEnd` and will end at `to`.
+    // Adjacent blocks are moved as one extent, which ends at `extentEnd` and will end at `to`.
     let to = HEADER_BYTES
-    let runStart = to
-    let runEnd = to
+    let extentStart = to
+    let extentEnd = to
     for (let i = 0; i < leaves; i++) {
       const at = Math.floor((blockOrder[i] as number) / MAX_LEAVES)
       const entry = this.entryAt((blockOrder[i] as number) - at * MAX_LEAVES)
@@ -172,14 +172,14 @@ export class Leaves {
       putUint32(buffer, entry + AT, to)
       putUint32(buffer, entry + CAPACITY, capacity)
       if (capacity === 0) continue
-      if (at !== runEnd) {
-        this.#moveRun(runStart, runEnd, to)
-        runStart = at
+      if (at !== extentEnd) {
+        this.#moveExtent(extentStart, extentEnd, to)
+        extentStart = at
       }
-      runEnd = at + capacity
+      extentEnd = at + capacity
       to += capacity
     }
-    this.#moveRun(runStart, runEnd, to)
+    this.#moveExtent(extentStart, extentEnd, to)
     this.used = to
   }
 
@@ -218,7 +218,7 @@ export class Leaves {
     return at
   }
 
-  #moveRun(from: number, end: number, newEnd: number): void {
+  #moveExtent(from: number, end: number, newEnd: number): void {
     const { start } = this
     if (end !== newEnd) this.buffer.copyWithin(start + from + newEnd - end, start + from, start + end)
   }

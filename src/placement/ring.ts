@@ -9,7 +9,7 @@
  * them (zone-order.ts).
  */
 
-import { sameNumberUntil } from '../model/slot-runs.ts'
+import { sameNumberUntil } from '../model/slot-ranges.ts'
 import { contiguousRanges, type Hashes, hashesOf, type Ranges } from './contiguous-slots.ts'
 import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 

@@ -18,7 +18,7 @@ import { MAX_SKEW_MS } from '../model/hybrid-clock.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
-import { filterRuns } from '../model/slot-runs.ts'
+import { filterRanges } from '../model/slot-ranges.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { compareVersions } from '../model/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
@@ -236,7 +236,7 @@ export class LocalReplicas implements ReceiverEvents {
     const slots = SlotSet.of(checks.map(({ slot }) => slot))
     receiver.streamedSlots.addAll(slots)
     this.#compare(receiver, term, checks, fresh)
-    const others = filterRuns(slots, table.termRunEnd, (slot) => table.knownTerm(slot).name !== receiver.peer.name)
+    const others = filterRanges(slots, table.termRunEnd, (slot) => table.knownTerm(slot).name !== receiver.peer.name)
     if (others.size > 0)
       calls.tell(receiver.peer.name, CallKind.Terms, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
     receiver.statusChanged()
@@ -385,7 +385,7 @@ export class LocalReplicas implements ReceiverEvents {
       return !members.isGone(term.name, term.generation)
     }
     const copies = table.inSyncSet().removeAll(table.primarySet())
-    const silent = filterRuns(copies, (from, to) => this.#streams.runEnd(from, to), isSilent)
+    const silent = filterRanges(copies, (from, to) => this.#streams.runEnd(from, to), isSilent)
     for (const slot of silent) table.markOutOfSync(slot)
     if (silent.size > 0) this.statusChanged()
   }

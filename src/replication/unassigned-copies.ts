@@ -5,7 +5,7 @@
  */
 import { coalesced } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
-import { filterRuns, type RunEnd } from '../model/slot-runs.ts'
+import { filterRanges, type RangeEnd } from '../model/slot-ranges.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { Context } from './core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from './core/messages.ts'
@@ -33,11 +33,11 @@ export class UnassignedCopies {
   /** O(slots). */
   review(): void {
     const { members, self, table, view } = this.#context
-    const endOf: RunEnd = (from, to) => this.#streams.runEnd(from, view().ring.runEnd(from, to))
+    const endOf: RangeEnd = (from, to) => this.#streams.runEnd(from, view().ring.runEnd(from, to))
     this.exist = false
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
-      const unassigned = filterRuns(owner.slots, endOf, (slot) => this.#isUnassigned(slot))
+      const unassigned = filterRanges(owner.slots, endOf, (slot) => this.#isUnassigned(slot))
       if (unassigned.size > 0) this.#offer(unassigned, owner.name)
     }
   }

@@ -86,24 +86,24 @@ const SEEN_PRECISION_MS = 50
 const stream = new Stream()
 const groups = new Groups(stream)
 
-type GroupRun = (call: Call, group: Group, nowMs: number) => ErrorCode | null
+type GroupHandler = (call: Call, group: Group, nowMs: number) => ErrorCode | null
 
-function onGroup(call: Call, run: GroupRun, nowMs: number): ErrorCode | null {
+function onGroup(call: Call, run: GroupHandler, nowMs: number): ErrorCode | null {
   if (call.collection.length === 0) return refuse(call, StreamRefusal.NoStream)
   stream.open(call.collection)
   const group = groups.find(call.args.bytes())
   return group === null ? refuse(call, StreamRefusal.NoGroup) : run(call, group, nowMs)
 }
 
-function reading(run: GroupRun): CollectionCommand {
+function reading(run: GroupHandler): CollectionCommand {
   return readRow(ValueKind.Stream, (call) => onGroup(call, run, Math.floor(call.nowMs)))
 }
 
-function writing(event: EventCode, run: GroupRun): CollectionCommand {
+function writing(event: EventCode, run: GroupHandler): CollectionCommand {
   return writeRow(ValueKind.Stream, event, (call) => onGroup(call, run, 0))
 }
 
-function withTime(code: GroupCommand, event: EventCode, run: GroupRun): CollectionCommand {
+function withTime(code: GroupCommand, event: EventCode, run: GroupHandler): CollectionCommand {
   return writeRow(ValueKind.Stream, event, (call) => {
     const given = call.args.bytes().toString('latin1')
     const time = given === '' ? String(Math.floor(call.nowMs)) : given

@@ -11,7 +11,7 @@
 
 import assert from 'node:assert/strict'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
+import { forEachRange, type RangeEnd, sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps } from '../../model/version.ts'
 import { compareAges, compareTerms, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
@@ -127,7 +127,7 @@ export class SlotTable {
   }
 
   /** For runs with the same term. */
-  readonly termRunEnd: RunEnd = (from, to) => sameUntil(this.#terms, from, to)
+  readonly termRunEnd: RangeEnd = (from, to) => sameUntil(this.#terms, from, to)
 
   /** For runs with the same role. */
   roleRunEnd(from: number, to: number): number {
@@ -308,7 +308,7 @@ export class SlotTable {
   /** Groups slots by their terms, which must be known. */
   byTerm(slots: SlotSet): Map<Term, SlotSet> {
     const groups = new Map<Term, SlotSet>()
-    forEachRun(slots, this.termRunEnd, (from, to) => addToGroup(groups, this.knownTerm(from), from, to))
+    forEachRange(slots, this.termRunEnd, (from, to) => addToGroup(groups, this.knownTerm(from), from, to))
     return groups
   }
 

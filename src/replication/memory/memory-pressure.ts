@@ -14,7 +14,7 @@
  */
 import { coalesced } from '../../lib/clock.ts'
 import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
-import { forEachRun, type RunEnd } from '../../model/slot-runs.ts'
+import { forEachRange, type RangeEnd } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { bytesOf } from '../core/slot-store.ts'
@@ -193,11 +193,11 @@ export class MemoryPressure {
     const obsolete = new SlotSet()
     this.#yielding = new SlotSet()
     this.#evictable.clear()
-    const endOf: RunEnd = (from, to) =>
+    const endOf: RangeEnd = (from, to) =>
       discards.slots.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
     // A store with much free memory needs no numbers.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
-    forEachRun(slots.removeAll(table.activeSlots), endOf, (from, to) => {
+    forEachRange(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)
       if (isStandIn) this.#yielding.addRange(from, to)
       if (streams.of(from) !== null && (isStandIn || !discards.slots.has(from))) this.#evictable.addRange(from, to)

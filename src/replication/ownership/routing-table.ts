@@ -8,7 +8,7 @@
 import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rule.ts'
-import { filterRuns } from '../../model/slot-runs.ts'
+import { filterRanges } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Conflicts } from '../conflicts/conflicts.ts'
@@ -173,7 +173,7 @@ export class RoutingTableBroadcast {
   /** The slots whose term is new. A new owner's confirmation of a transfer counts as new. */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context
-    const news = filterRuns(slots, table.termRunEnd, (slot) => table.term(slot) !== term)
+    const news = filterRanges(slots, table.termRunEnd, (slot) => table.term(slot) !== term)
     return news.addAll(table.activeSlots.copy().retainAll(slots))
   }
 

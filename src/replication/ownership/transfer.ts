@@ -27,7 +27,7 @@ import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isAnyUnsharded, UNSHARDED_SLOT } from '../../model/slot.ts'
-import { forEachRun } from '../../model/slot-runs.ts'
+import { forEachRange } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { compareRanks, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
@@ -129,7 +129,7 @@ export class OwnershipTransfer {
     const slots = table.primarySet()
     // Clients keep their connections to this primary for days, and a move would forward them all.
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
-    forEachRun(slots, this.#replicas.runEnd, (from, to) => {
+    forEachRange(slots, this.#replicas.runEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
       if (target !== undefined) addToGroup(returns, target, from, to)
     })

@@ -17,7 +17,7 @@ import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { forEachRun, type RunEnd, sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
+import { forEachRange, type RangeEnd, sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
@@ -241,7 +241,7 @@ export class Replicas {
   }
 
   /** For runs with the same assignment and the same replicas in the same states. */
-  readonly runEnd: RunEnd = (from, to) => {
+  readonly runEnd: RangeEnd = (from, to) => {
     let end = sameUntil(this.#bySlot, from, this.#context.view().ring.runEnd(from, to))
     for (const sender of this.of(from)) end = sender.runEnd(from, end)
     return end
@@ -330,8 +330,8 @@ export class Replicas {
 
   #findInSync(nowMs: number): void {
     const sinceMs = this.#inSyncSinceMs
-    const endOf: RunEnd = (from, to) => sameNumberUntil(sinceMs, from, this.runEnd(from, to))
-    forEachRun(this.#context.table.primarySet(), endOf, (from, to) => {
+    const endOf: RangeEnd = (from, to) => sameNumberUntil(sinceMs, from, this.runEnd(from, to))
+    forEachRange(this.#context.table.primarySet(), endOf, (from, to) => {
       if (!this.#assignedInSync(from)) sinceMs.fill(-1, from, to)
       else if (sinceMs[from] === -1) {
         sinceMs.fill(nowMs, from, to)
@@ -388,7 +388,7 @@ export class Replicas {
     const follow = new Map<ReplicationSender, SlotSet>()
     const unfollow = new Map<ReplicationSender, SlotSet>()
     const former = fresh?.from !== undefined && view().replicas > 0 ? this.sender(fresh.from) : undefined
-    forEachRun(table.primarySet().retainAll(slots), this.runEnd, (from, to) => {
+    forEachRange(table.primarySet().retainAll(slots), this.runEnd, (from, to) => {
       let { replicas } = this.#assignments.of(from)
       if (former !== undefined && !replicas.includes(former)) replicas = [...replicas, former]
       for (const sender of replicas)
@@ -437,7 +437,7 @@ export class Replicas {
   #advance(sender: ReplicationSender, snapshots: Snapshots, nowMs: number): void {
     this.#writeInSync(sender, SlotSet.of(snapshots.takeFinished()))
     const compared = new SlotSet()
-    forEachRun(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.runEnd, (from, to) => {
+    forEachRange(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.runEnd, (from, to) => {
       if (!sender.hasReadStateFrame(from)) return
       const state = sender.state(from)
       if (state === ReplicaState.Streaming) {

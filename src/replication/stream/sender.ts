@@ -21,7 +21,7 @@ import type { AtomicUnit } from '../../model/atomic-unit.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { filterRuns, forEachRun, type RunEnd, sameNumberUntil } from '../../model/slot-runs.ts'
+import { filterRanges, forEachRange, type RangeEnd, sameNumberUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import {
@@ -287,10 +287,10 @@ export class ReplicationSender {
     return this.#states[slot] as ReplicaState
   }
 
-  readonly #stateRunEnd: RunEnd = (from, to) => sameNumberUntil(this.#states, from, to)
+  readonly #stateRunEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
 
   /** For runs with the same `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. */
-  readonly runEnd: RunEnd = (from, to) => {
+  readonly runEnd: RangeEnd = (from, to) => {
     const end = this.#stateRunEnd(from, this.sinceMs.runEnd(from, to))
     return this.#stateFrameSequence.runEnd(from, this.#failedSnapshots.runEnd(from, end))
   }
@@ -337,7 +337,7 @@ export class ReplicationSender {
 
   /** `setState` for many slots. */
   setStates(slots: SlotSet, state: ReplicaState): void {
-    forEachRun(slots, this.#stateRunEnd, (from, to) => this.#setRun(from, to, state))
+    forEachRange(slots, this.#stateRunEnd, (from, to) => this.#setRun(from, to, state))
   }
 
   /** The replica has declined a snapshot, or is not in sync after it. */
@@ -367,7 +367,7 @@ export class ReplicationSender {
 
   /** The next frame is about the state of these slots. */
   noteStateFrame(slots: SlotSet): void {
-    forEachRun(slots, this.#stateRunEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
+    forEachRange(slots, this.#stateRunEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
   }
 
   /** Whether the replica has acknowledged the last frame about the slot's state. */
@@ -637,7 +637,7 @@ export class ReplicationSender {
 
   /** The slots whose state frame the replica had read when it sent this report. */
   #reported(slots: SlotSet, sequence: number): SlotSet {
-    return filterRuns(slots, this.runEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
+    return filterRanges(slots, this.runEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
   }
 
   #pump(): void {

@@ -5,7 +5,7 @@
  * or a term of another history. The copy then keeps the position that it has reached.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { sameNumberUntil, sameUntil } from '../../model/slot-runs.ts'
+import { sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'

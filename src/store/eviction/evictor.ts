@@ -239,7 +239,7 @@ export class Evictor {
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
     if (granules >= LARGE_GRANULES) {
-      if (this.#clearsRuns(granules)) this.prepare(granules, Number.POSITIVE_INFINITY)
+      if (this.#clearsExtents(granules)) this.prepare(granules, Number.POSITIVE_INFINITY)
       if (this.#isPrepared(granules)) return true
       this.#release()
     }
@@ -270,7 +270,7 @@ export class Evictor {
   prepare(granules: number, steps: number): boolean {
     const { arena } = this.#indexes
     if (!this.fits(granules)) return true
-    if (!this.#clearsRuns(granules)) return this.#prepareByMoving(granules, steps)
+    if (!this.#clearsExtents(granules)) return this.#prepareByMoving(granules, steps)
     this.#compactor.pause()
     const isOwn = granules > arena.sharedGranules
     if (this.#prepared !== 0 && arena.isOwn(this.#prepared) && !this.#isPrepared(granules)) this.#release()
@@ -313,7 +313,7 @@ export class Evictor {
   }
 
   /** Whether a block of this size is provided by evicting neighbours, instead of moving them. */
-  #clearsRuns(granules: number): boolean {
+  #clearsExtents(granules: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
     // Clearing begins by evicting from `ownSlots`, which may have only a few hot keys.
@@ -404,7 +404,7 @@ export class Evictor {
     const { arena } = this.#indexes
     const isOwn = granules > arena.sharedGranules
     const cleared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
-    const start = this.#prepared === 0 ? this.#startOfRun(granules) : this.#prepared
+    const start = this.#prepared === 0 ? this.#startOfExtent(granules) : this.#prepared
     if (start === 0) return this.#evictOne() > 0
     const wanted = isOwn ? arena.blockGranulesAt(start) : granules
     this.#takesCold = true
@@ -420,11 +420,11 @@ export class Evictor {
   }
 
   /** The start of blocks with old entries and enough memory after them. */
-  #startOfRun(granules: number): number {
+  #startOfExtent(granules: number): number {
     const { arena } = this.#indexes
     const address = this.#choose()
     if (address === 0 || arena.isOwn(address)) return 0
-    return arena.runStart(address, !arena.reaches(address, granules))
+    return arena.extentStart(address, !arena.reaches(address, granules))
   }
 
   /** A block of at least `granules`, or 0 if neither evicting nor moving provides one. */
@@ -438,7 +438,7 @@ export class Evictor {
     }
     let block = this.#compactor.allocate(granules)
     while (block === 0) {
-      const victim = this.#clearsRuns(granules) ? this.#choose() : 0
+      const victim = this.#clearsExtents(granules) ? this.#choose() : 0
       if (victim !== 0) {
         this.#compactor.pause()
         block = this.#clearAt(victim, granules)
@@ -490,7 +490,7 @@ export class Evictor {
   #clearAt(victim: number, granules: number): number {
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
-    const block = this.#clearRun(victim, granules)
+    const block = this.#clearExtent(victim, granules)
     // The victim is removed even if the cleared blocks have not reached it, so that each attempt
     // makes progress.
     if (this.#victim !== 0) this.#evict(victim)
@@ -502,11 +502,11 @@ export class Evictor {
    * Clears blocks from an entry on. A value with a segment of its own needs the whole segment of
    * the entry.
    */
-  #clearRun(address: number, granules: number): number {
+  #clearExtent(address: number, granules: number): number {
     const { arena } = this.#indexes
     if (arena.isOwn(address)) return 0
-    if (granules <= arena.sharedGranules) return arena.clear(arena.runStart(address, false), granules, this.#evacuate)
-    const whole = arena.clear(arena.runStart(address, true), arena.blockGranulesAt(address), this.#evacuate)
+    if (granules <= arena.sharedGranules) return arena.clear(arena.extentStart(address, false), granules, this.#evacuate)
+    const whole = arena.clear(arena.extentStart(address, true), arena.blockGranulesAt(address), this.#evacuate)
     if (whole !== 0) arena.free(whole)
     return 0
   }

@@ -203,7 +203,7 @@ export class Arena extends Segments {
    */
   truncate(last: number): number {
     const segment = last >>> this.shift
-    const start = this.runStart(last, false)
+    const start = this.extentStart(last, false)
     if (start !== last) this.#unlink(start)
     const kept = start & this.mask
     if (kept === 1) {
@@ -255,7 +255,7 @@ export class Arena extends Segments {
    * The free block directly before this one, else this one. With `fromStart`, the first block of
    * the segment.
    */
-  runStart(address: number, fromStart: boolean): number {
+  extentStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
     if (fromStart) return segment * this.segmentGranules + 1
     const words = this.words[segment] as Uint32Array

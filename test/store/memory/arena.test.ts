@@ -54,7 +54,7 @@ test('blocks never overlap after any allocations, releases and changes of size, 
         }
       } else if (!arena.isOwn(any)) {
         const granules = 1 + randomBelow(random, 300)
-        const block = arena.clear(arena.runStart(any, false), granules, (address) => {
+        const block = arena.clear(arena.extentStart(any, false), granules, (address) => {
           assert.ok(held.has(address), 'asked for what is held only')
           arena.free(address)
           return held.delete(address)

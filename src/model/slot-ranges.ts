@@ -1,21 +1,21 @@
 /**
- * Slot runs: consecutive slots in the same state.
+ * Slot ranges: consecutive slots in the same state.
  *
  * Neighbouring slots usually have the same owner and replicas. So a review decides once for each
- * run, and only compares the other slots. That matters most while members change: V8 then meets new
+ * range, and only compares the other slots. That matters most while members change: V8 then meets new
  * branches and discards its optimized code, and a decision for each slot takes 10 ms and more.
  */
 import { SLOT_COUNT } from './slot.ts'
 import { SlotSet } from './slot-set.ts'
 
 /** Bounds the comparisons that are wasted if one state is constant and another one alternates. */
-const MAX_RUN_SLOTS = 128
+const MAX_RANGE_SLOTS = 128
 
 /**
- * Returns the end of the run that begins at `from`: above `from`, and at most `to`. It must cover
- * all state that the decision about the run reads.
+ * Returns the end of the range that begins at `from`: above `from`, and at most `to`. It must cover
+ * all state that the decision about the range reads.
  */
-export type RunEnd = (from: number, to: number) => number
+export type RangeEnd = (from: number, to: number) => number
 
 /** The first slot after `from` with another value, or `to`. */
 export function sameUntil(bySlot: readonly (object | string | null)[], from: number, to: number): number {
@@ -33,19 +33,19 @@ export function sameNumberUntil(bySlot: Uint8Array | Uint32Array | Float64Array,
   return end
 }
 
-/** Calls `visit` for each run `[from, to)` in ascending order. It must not change `slots`. */
-export function forEachRun(slots: SlotSet, endOf: RunEnd, visit: (from: number, to: number) => void): void {
+/** Calls `visit` for each range `[from, to)` in ascending order. It must not change `slots`. */
+export function forEachRange(slots: SlotSet, endOf: RangeEnd, visit: (from: number, to: number) => void): void {
   for (let from = slots.next(0); from < SLOT_COUNT; ) {
-    const to = endOf(from, slots.sameUntil(from, Math.min(from + MAX_RUN_SLOTS, SLOT_COUNT)))
+    const to = endOf(from, slots.sameUntil(from, Math.min(from + MAX_RANGE_SLOTS, SLOT_COUNT)))
     visit(from, to)
     from = slots.next(to)
   }
 }
 
-/** A new set with the runs whose first slot is accepted. */
-export function filterRuns(slots: SlotSet, endOf: RunEnd, accepts: (slot: number) => boolean): SlotSet {
+/** A new set with the ranges whose first slot is accepted. */
+export function filterRanges(slots: SlotSet, endOf: RangeEnd, accepts: (slot: number) => boolean): SlotSet {
   const accepted = new SlotSet()
-  forEachRun(slots, endOf, (from, to) => {
+  forEachRange(slots, endOf, (from, to) => {
     if (accepts(from)) accepted.addRange(from, to)
   })
   return accepted
