@@ -89,14 +89,14 @@ export class ReplicaReads {
     for (let i = 0; i < neighbours.length; i++) {
       const name = neighbours[(slot + i) % neighbours.length] as string
       if (ownership.peerPrimaries(name)?.complete.has(slot) !== true) continue
-      if (clock.turn() >= (this.#avoidedUntilMs.get(name) ?? 0) && calls.reaches(name)) return name
+      if (clock.cachedNow() >= (this.#avoidedUntilMs.get(name) ?? 0) && calls.reaches(name)) return name
     }
     return null
   }
 
   /** The member has not answered a read from its copy. */
   avoid(name: string): void {
-    this.#avoidedUntilMs.set(name, this.#context.clock.turn() + AVOID_COPY_MS)
+    this.#avoidedUntilMs.set(name, this.#context.clock.cachedNow() + AVOID_COPY_MS)
   }
 
   /** Counts requests that were sent to the member. */
@@ -107,6 +107,6 @@ export class ReplicaReads {
 
   /** A copy of the same millisecond as the write may be older than it. */
   #limitMs(maxStaleMs: number, writtenMs: number): number {
-    return Math.min(maxStaleMs, this.#context.clock.turn() - writtenMs - 1)
+    return Math.min(maxStaleMs, this.#context.clock.cachedNow() - writtenMs - 1)
   }
 }

@@ -14,7 +14,7 @@ export interface Clock {
   /**
    * The first value of `now()` in this callback of the event loop. Fast enough for every request.
    */
-  turn(): number
+  cachedNow(): number
   /**
    * Milliseconds since 1970 by the wall clock of this machine, which may be changed. Use the hybrid
    * logical clock for times of several members.
@@ -69,7 +69,7 @@ const RESOLVED = Promise.resolve()
 
 /** The clock of the machine. Its timers do not keep the process running. */
 export class SystemClock implements Clock {
-  #turn = 0
+  #cachedNow = 0
   #fresh = false
   // Microtasks run after a callback of the event loop.
   readonly #expire = (): void => {
@@ -80,14 +80,14 @@ export class SystemClock implements Clock {
     return performance.now()
   }
 
-  turn(): number {
+  cachedNow(): number {
     if (!this.#fresh) {
-      this.#turn = performance.now()
+      this.#cachedNow = performance.now()
       this.#fresh = true
       // `queueMicrotask` costs several times as much, because it creates an `AsyncResource`.
       void RESOLVED.then(this.#expire)
     }
-    return this.#turn
+    return this.#cachedNow
   }
 
   wallMs(): number {

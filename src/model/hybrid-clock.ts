@@ -39,7 +39,7 @@ export class HybridClock {
 
   /** Milliseconds since 1970 by this clock. Expiry is compared with it. */
   physicalMs(): number {
-    const ms = Math.floor(this.#clock.turn() + this.#offsetMs)
+    const ms = Math.floor(this.#clock.cachedNow() + this.#offsetMs)
     return ms > this.#heldMs ? ms : this.#heldMs
   }
 
@@ -47,7 +47,7 @@ export class HybridClock {
   stampMs(): number {
     const physical = this.physicalMs()
     return this.#leadingOffsetMs > this.#offsetMs
-      ? Math.max(physical, Math.floor(this.#clock.turn() + this.#leadingOffsetMs))
+      ? Math.max(physical, Math.floor(this.#clock.cachedNow() + this.#leadingOffsetMs))
       : physical
   }
 
@@ -145,7 +145,7 @@ export class HybridClock {
   }
 
   #jumpTo(ms: number): void {
-    if (ms > this.stampMs() + MAX_LEAD_MS) this.#leadingOffsetMs = ms - this.#clock.turn()
+    if (ms > this.stampMs() + MAX_LEAD_MS) this.#leadingOffsetMs = ms - this.#clock.cachedNow()
   }
 
   #advance(): void {

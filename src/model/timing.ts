@@ -65,7 +65,7 @@ export class Timing implements Phases {
   /** Adds the time until `nowMs` to the current phase. */
   update(nowMs: number = this.#clock.now()): this {
     const ms = nowMs - this.#sinceMs
-    // `Clock.turn` can be earlier than the start.
+    // `Clock.cachedNow` can be earlier than the start.
     if (ms <= 0) return this
     this.#sinceMs = nowMs
     if (this.#phase === 'execute') this.executeMs += ms

@@ -302,7 +302,7 @@ export class Replication {
   staleMs(slot: number): number {
     return this.#fence.isFenced
       ? Number.POSITIVE_INFINITY
-      : this.#localReplicas.staleMs(slot, this.#context.clock.turn())
+      : this.#localReplicas.staleMs(slot, this.#context.clock.cachedNow())
   }
 
   /** Lowers `staleMs` to the time of a round trip, as soon as the primary has responded. */
@@ -676,7 +676,7 @@ export class Replication {
   }
 
   #noteChange(): void {
-    this.#changedMs = this.#context.clock.turn()
+    this.#changedMs = this.#context.clock.cachedNow()
     this.#wake()
   }
 

@@ -18,7 +18,7 @@ class WorkingClock implements Clock {
     return this.#nowMs
   }
 
-  turn(): number {
+  cachedNow(): number {
     return this.#nowMs
   }
 

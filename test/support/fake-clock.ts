@@ -29,7 +29,7 @@ export class FakeClock implements Clock {
     return this.#now
   }
 
-  turn(): number {
+  cachedNow(): number {
     return this.now()
   }
 
@@ -156,7 +156,7 @@ export class HostClock implements Clock {
     return this.#base.now() + this.#aheadMs
   }
 
-  turn(): number {
+  cachedNow(): number {
     return this.now()
   }
 

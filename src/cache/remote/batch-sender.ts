@@ -100,12 +100,12 @@ export class BatchSender {
       batch = undefined
     }
     if (batch === undefined) {
-      batch = this.#open(name, copyAgeMs !== null, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
+      batch = this.#open(name, copyAgeMs !== null, this.#context.clock.cachedNow() + this.#context.forwardTimeoutMs)
       batch.awaitsReplica = awaitsReplica
       this.#collecting.push(batch)
     }
     this.#sendWhenQuiet()
-    operation.timing?.forward(name, this.#context.clock.turn())
+    operation.timing?.forward(name, this.#context.clock.cachedNow())
     batch.add(operation, slot, done, copyAgeMs ?? 0)
     return true
   }
@@ -171,7 +171,7 @@ export class BatchSender {
 
   /** A batch for a member with an unanswered one follows after the answer or `MAX_HELD_MS`. */
   #sendCollected(): void {
-    const nowMs = this.#context.clock.turn()
+    const nowMs = this.#context.clock.cachedNow()
     this.#busySinceMs = Math.min(this.#busySinceMs, nowMs)
     const mayGrow = this.#isBusy && nowMs - this.#busySinceMs < MAX_COLLECT_MS
     this.#isBusy = false
@@ -202,7 +202,7 @@ export class BatchSender {
       batch.body(this.#context.hybrid.sentMs()),
       batch.isForCopy
         ? this.#context.forwardTimeoutMs * COPY_TIMEOUT_SHARE
-        : batch.deadlineMs - this.#context.clock.turn(),
+        : batch.deadlineMs - this.#context.clock.cachedNow(),
       (failure, body) => {
         if (!batch.isForCopy) this.#noteWrites(batch)
         else if (body === null) this.#replicaReads.avoid(name)
@@ -347,7 +347,7 @@ export class BatchSender {
     const { slot, deadlineMs, queue } = retry
     if (retry.inFlight > 0 || queue.length === 0) return
     const name = this.#context.ownership.route(slot)
-    if (name === null || name === 'here' || this.#context.clock.turn() >= deadlineMs) {
+    if (name === null || name === 'here' || this.#context.clock.cachedNow() >= deadlineMs) {
       this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#router.run(request, deadlineMs))
       return
     }

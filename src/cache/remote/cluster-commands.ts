@@ -255,7 +255,7 @@ export class ClusterCommands implements Cluster {
   }
 
   get turnMs(): number {
-    return this.#context.clock.turn()
+    return this.#context.clock.cachedNow()
   }
 
   observe(listener: ChangeListener, ready: () => void): () => void {

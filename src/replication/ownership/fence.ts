@@ -49,7 +49,7 @@ export class Fence {
    */
   get isFenced(): boolean {
     const { clock, table } = this.#context
-    if (this.wasPaused || clock.turn() < this.#untilMs) return true
+    if (this.wasPaused || clock.cachedNow() < this.#untilMs) return true
     return (this.hasLeft || this.#cutOffSinceMs !== null) && table.activeSlots.size > 0
   }
 
@@ -79,7 +79,7 @@ export class Fence {
 
   /** Whether the process was just paused, so that the requests read now have an unknown age. */
   get wasPaused(): boolean {
-    const nowMs = this.#context.clock.turn()
+    const nowMs = this.#context.clock.cachedNow()
     this.#notice(nowMs)
     return nowMs - this.#resumedMs < AFTER_STALL_MS && this.#context.view().ring.names.length > 1
   }

@@ -81,14 +81,14 @@ export class MajorityLease {
   /** Whether requests for a slot of this member must wait for confirmations. O(1). */
   delays(slot: number): boolean {
     if (!this.#isNeeded || this.refusesWrites) return false
-    return !this.#held.has(slot) || this.#context.clock.turn() >= this.#untilMs
+    return !this.#held.has(slot) || this.#context.clock.cachedNow() >= this.#untilMs
   }
 
   /** Whether `delays` may be true for any slot of this member. O(1). */
   get delaysAny(): boolean {
     if (!this.#isNeeded || this.refusesWrites) return false
     const { clock, table } = this.#context
-    return this.#completeVersion !== table.primaryVersion || clock.turn() >= this.#untilMs
+    return this.#completeVersion !== table.primaryVersion || clock.cachedNow() >= this.#untilMs
   }
 
   /**

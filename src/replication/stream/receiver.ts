@@ -185,7 +185,7 @@ export class ReplicationReceiver {
 
   /** Asks the primary for a heartbeat, which moves `upToDateAtMs` to now. */
   refresh(): void {
-    const nowMs = this.#clock.turn()
+    const nowMs = this.#clock.cachedNow()
     if (nowMs - this.#refreshedMs < REFRESH_MS) return
     this.#refreshedMs = nowMs
     this.#wantsHeartbeat = true

@@ -314,7 +314,7 @@ export class ReplicationSender {
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
       this.#followedMs.fill(this.#clock.now(), from, to)
     this.#states.fill(state, from, to)
-    this.sinceMs.fill(this.#clock.turn(), from, to)
+    this.sinceMs.fill(this.#clock.cachedNow(), from, to)
   }
 
   /**
@@ -655,7 +655,7 @@ export class ReplicationSender {
   /** Sends a large message now, and the first one after a pause at the end of the turn. */
   #flushSoon(): void {
     if (this.#collectingSinceMs === null) {
-      this.#collectingSinceMs = this.#clock.turn()
+      this.#collectingSinceMs = this.#clock.cachedNow()
       if (this.#collectingSinceMs - this.#finishedMs >= COLLECT_MS) this.#flushAtEndOfTurn()
       else this.#flushLater()
     }

@@ -42,7 +42,7 @@ test('commands behind a blocked one are no late writes, however long it has wait
   const clock = new SystemClock()
   let skippedMs = 0
   clock.now = () => performance.now() + skippedMs
-  clock.turn = clock.now
+  clock.cachedNow = clock.now
   const server = await start({ clock, cache: localCache({ clock }).cache })
   const client = await server.client()
   const worker = await waiting(server, 'BLMOVE jobs running LEFT LEFT 0\r\nLPOP running\r\nDEL jobs')

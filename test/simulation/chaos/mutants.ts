@@ -291,7 +291,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/fence.ts',
-        find: 'if (this.wasPaused || clock.turn() < this.#untilMs) return true',
+        find: 'if (this.wasPaused || clock.cachedNow() < this.#untilMs) return true',
         replace: '',
       },
     ],
@@ -489,8 +489,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/replica-reads.ts',
-        find: 'Math.min(maxStaleMs, this.#context.clock.turn() - writtenMs - 1)',
-        replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
+        find: 'Math.min(maxStaleMs, this.#context.clock.cachedNow() - writtenMs - 1)',
+        replace: 'Math.min(60_000, this.#context.clock.cachedNow() - writtenMs - 1)',
       },
     ],
     seed: 199,

@@ -89,7 +89,7 @@ export class CommandStats {
    */
   countLate(id: number, startedMs: number): number {
     this.#calls[id] = (this.#calls[id] as number) + 1
-    const endedMs = this.#clock.turn()
+    const endedMs = this.#clock.cachedNow()
     if (id !== this.#deferredId || startedMs !== this.#deferredStartedMs || endedMs !== this.#deferredEndedMs) {
       this.reportLate()
       this.#deferredId = id
