@@ -22,7 +22,7 @@
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
-import { LARGE_VALUE_BYTES, RECORD_ROOM_BYTES } from '../model/large-value.ts'
+import { OWN_BUFFER_BYTES, RECORD_ROOM_BYTES } from '../model/own-buffer.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { ENTRY_BYTES, HEADER_BYTES, Leaves } from './leaves.ts'
 import { indexBytesFor, indexMembers } from './member-index.ts'
@@ -55,7 +55,7 @@ const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
  */
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
-const LARGE = 0x80
+const DIRECTORY_BIT = 0x80
 const SMALL_HEADER_BYTES = 3
 const ITEMS_AT = 1
 const USED_AT = 4
@@ -108,8 +108,8 @@ export class Collection extends Leaves {
     this.end = end
     this.#isCopied = false
     this.#isEdited = false
-    this.#setKind(((value[start] as number) & ~LARGE) as CollectionKind)
-    this.isLarge = ((value[start] as number) & LARGE) !== 0
+    this.#setKind(((value[start] as number) & ~DIRECTORY_BIT) as CollectionKind)
+    this.isLarge = ((value[start] as number) & DIRECTORY_BIT) !== 0
     if (this.isLarge) {
       this.undoLog?.save(value, start, start + HEADER_BYTES)
       this.used = uint32At(value, start + USED_AT)
@@ -151,8 +151,8 @@ export class Collection extends Leaves {
   }
 
   /** Whether the value is large, and in a buffer that nothing else uses. */
-  get isLargeCopy(): boolean {
-    return this.#isCopied && this.end - this.start >= LARGE_VALUE_BYTES
+  get hasOwnBuffer(): boolean {
+    return this.#isCopied && this.end - this.start >= OWN_BUFFER_BYTES
   }
 
   /** Memory for changes. */
@@ -227,7 +227,7 @@ export class Collection extends Leaves {
 
   #writeHeader(): void {
     const { buffer, start } = this
-    buffer[start] = this.kind | LARGE
+    buffer[start] = this.kind | DIRECTORY_BIT
     putUint32(buffer, start + USED_AT, this.used)
     putUint32(buffer, start + CONTENT_AT, this.content)
     this.#writeCounts(this.items, ITEM_COUNTS_AT)
@@ -282,7 +282,7 @@ export class Collection extends Leaves {
   /** A buffer for a value. A large one is tight, so that the store can keep it. */
   #zeros(bytes: number): Buffer {
     if (bytes <= MAX_KEPT_BYTES) return this.#copy.fill(0, 0, bytes)
-    return Buffer.alloc(bytes < LARGE_VALUE_BYTES ? bytes : bytes + RECORD_ROOM_BYTES)
+    return Buffer.alloc(bytes < OWN_BUFFER_BYTES ? bytes : bytes + RECORD_ROOM_BYTES)
   }
 
   #use(buffer: Buffer, bytes: number): void {

@@ -9,7 +9,7 @@ import type { Delta } from '../model/delta.ts'
 import { type Entry, isCollection } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { EventCode } from '../model/key-event.ts'
-import { giveAway } from '../model/large-value.ts'
+import { giveAway } from '../model/own-buffer.ts'
 import { Call, type CollectionCommand } from './call.ts'
 import { type Collection, NoRoomError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
@@ -59,7 +59,7 @@ export class CommandRunner extends Call {
     try {
       const error = row.run(this)
       if (this.changed) this.collection.finish()
-      if (found !== null && this.collection.isLargeCopy) giveAway(this.collection.buffer)
+      if (found !== null && this.collection.hasOwnBuffer) giveAway(this.collection.buffer)
       return error
     } catch (error) {
       if (error instanceof MalformedError) return 'INTERNAL'

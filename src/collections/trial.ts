@@ -75,7 +75,7 @@ export class Trial extends CommandRunner {
     if (end - start > MAX_COLLECTION_BYTES) return 'COLLECTION_TOO_LARGE'
     if (end - start > maxValueBytes) return 'OUT_OF_MEMORY'
     // The next command may use the memory of a small copy.
-    if (buffer === this.#current.value || collection.isLargeCopy) this.#current.setValue(buffer, start, end)
+    if (buffer === this.#current.value || collection.hasOwnBuffer) this.#current.setValue(buffer, start, end)
     else this.#current.setValue(Buffer.from(buffer.subarray(start, end)))
     return null
   }

@@ -5,7 +5,7 @@
  * the same limits. Sizes may have a unit. All units are multiples of 1024 as in Redis: `64MiB`,
  * `64Mi` and `64mb` are equal.
  */
-import { MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES, Password, SecretKeys } from '../lib/secret-keys.ts'
+import { MAX_SECRET_BYTES, MAX_KEYS, MIN_SECRET_BYTES, Password, SecretKeys } from '../lib/secret-keys.ts'
 import { ConfigError } from './config-error.ts'
 
 /** A member to contact first. */
@@ -127,7 +127,7 @@ export function describe(type: ValueType): string {
     case 'seeds':
       return `a comma-separated list of at most ${type.max} entries \`name=host:gossipPort\``
     case 'keys':
-      return `a comma-separated list of at most ${MAX_KEYS} keys of ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES} bytes in base64`
+      return `a comma-separated list of at most ${MAX_KEYS} keys of ${MIN_SECRET_BYTES} to ${MAX_SECRET_BYTES} bytes in base64`
     case 'password':
       return 'a password of at most 512 characters without white space'
   }

@@ -6,8 +6,8 @@
  */
 
 /** Shorter keys can be guessed. HMAC-SHA-256 would hash longer ones first. */
-export const MIN_KEY_BYTES = 16
-export const MAX_KEY_BYTES = 64
+export const MIN_SECRET_BYTES = 16
+export const MAX_SECRET_BYTES = 64
 export const MAX_KEYS = 8
 
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/
@@ -48,9 +48,9 @@ export class SecretKeys {
       if (!BASE64.test(text) || key.toString('base64').replace(/=+$/, '') !== text.replace(/=+$/, '')) {
         throw new RangeError(`key ${index + 1} is not base64`)
       }
-      if (key.length < MIN_KEY_BYTES || key.length > MAX_KEY_BYTES) {
+      if (key.length < MIN_SECRET_BYTES || key.length > MAX_SECRET_BYTES) {
         throw new RangeError(
-          `key ${index + 1} has ${key.length} bytes, but must have ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES}`,
+          `key ${index + 1} has ${key.length} bytes, but must have ${MIN_SECRET_BYTES} to ${MAX_SECRET_BYTES}`,
         )
       }
       if (texts.indexOf(text) !== index) throw new RangeError(`key ${index + 1} occurs twice`)

@@ -19,7 +19,7 @@ export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }
 /** The slot of the databases that are not sharded. It also has its share of the other ones. */
 export const UNSHARDED_SLOT = 0
 /** A slot with more entries is never changed as a whole in one turn, which would take over 5 ms. */
-export const LARGE_SLOT_ENTRIES = 2048
+export const SLOT_ENTRIES_PER_TURN = 2048
 
 /** A bit for each database. */
 let unshardedDatabases = 0

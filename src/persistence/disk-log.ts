@@ -42,7 +42,7 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
  * The same for a large value, plus the memory that the store leaves free. Large values need the
  * rest of the memory margin on their way through the member.
  */
-const MAX_WAITING_BYTES_IF_LARGE = 32 * 1024 * 1024
+const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
 /** A log is replaced when it is larger than this and than a part of the last snapshot. */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
@@ -180,7 +180,7 @@ export class DiskLog implements StoreLog {
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
     const isLarge = this.#waitingBytes - waitingBytes >= MIN_POOLED_BYTES
-    if (isLarge && this.#collects && !this.#hasRoomForLarge(waitingBytes)) this.#failed(new Error(TOO_SLOW))
+    if (isLarge && this.#collects && !this.#hasRoomForPooled(waitingBytes)) this.#failed(new Error(TOO_SLOW))
     this.#changed()
   }
 
@@ -270,11 +270,11 @@ export class DiskLog implements StoreLog {
   }
 
   /** A unit may be large by itself. With `always`, a gap would fail the writes that wait. */
-  #hasRoomForLarge(waitingBytes: number): boolean {
+  #hasRoomForPooled(waitingBytes: number): boolean {
     const { store } = this.#parts
-    if (waitingBytes <= MAX_WAITING_BYTES_IF_LARGE || store.unit.isOpen || this.syncsWrites) return true
+    if (waitingBytes <= MAX_WAITING_BYTES_IF_POOLED || store.unit.isOpen || this.syncsWrites) return true
     const { maxBytes, allocatedBytes } = store.stats()
-    return waitingBytes <= MAX_WAITING_BYTES_IF_LARGE + maxBytes - allocatedBytes
+    return waitingBytes <= MAX_WAITING_BYTES_IF_POOLED + maxBytes - allocatedBytes
   }
 
   #changed(): void {

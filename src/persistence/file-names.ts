@@ -18,11 +18,11 @@ export function numberOf(file: string, kind: FileKind): number {
 }
 
 /** The number of a file of any kind, or -1. */
-export function generationOf(file: string): number {
+export function fileNumberOf(file: string): number {
   return Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'), numberOf(file, 'gap'))
 }
 
 /** The number of a file, kept or not, or -1. */
 export function anyNumberOf(file: string): number {
-  return generationOf(file.endsWith(KEPT) ? file.slice(0, -KEPT.length) : file)
+  return fileNumberOf(file.endsWith(KEPT) ? file.slice(0, -KEPT.length) : file)
 }

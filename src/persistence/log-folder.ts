@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Disk, FileSizes } from './disk.ts'
-import { anyNumberOf, generationOf, KEPT, numberOf } from './file-names.ts'
+import { anyNumberOf, fileNumberOf, KEPT, numberOf } from './file-names.ts'
 
 type Task = (done: () => void) => void
 
@@ -47,7 +47,7 @@ export class LogFolder {
 
   /** The snapshot with this number is complete. */
   removeBelow(number: number): void {
-    const isReplaced = (name: string): boolean => generationOf(name) >= 0 && generationOf(name) < number
+    const isReplaced = (name: string): boolean => fileNumberOf(name) >= 0 && fileNumberOf(name) < number
     const remove = (name: string, done: () => void): void =>
       this.#kept.has(name) ? this.#disk.rename(name, name + KEPT, done) : this.#disk.remove(name, done)
     this.#add(`remove ${number}`, (done) =>

@@ -33,7 +33,7 @@ import { DATABASES } from '../model/stored-key.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
 import { compareVersions } from '../model/version.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
-import { anyNumberOf, generationOf, numberOf } from './file-names.ts'
+import { anyNumberOf, fileNumberOf, numberOf } from './file-names.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytes,
@@ -171,14 +171,14 @@ export class Recovery {
    */
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
-    const names = [...sizes.keys()].sort((a, b) => generationOf(a) - generationOf(b))
+    const names = [...sizes.keys()].sort((a, b) => fileNumberOf(a) - fileNumberOf(b))
     const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
     const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
     const files = [
       ...names.filter((name) => numberOf(name, 'snapshot') === snapshot),
       ...names.filter((name) => numberOf(name, 'log') >= snapshot),
     ]
-    const outdated = files.filter((name) => generationOf(name) <= gap)
+    const outdated = files.filter((name) => fileNumberOf(name) <= gap)
     // Nothing is loaded from a folder with files of another member.
     for (const file of files) {
       const length = yield* resultOf<number>((done) =>

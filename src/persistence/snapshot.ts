@@ -11,7 +11,7 @@ import type { Clock } from '../lib/clock.ts'
 import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
-import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT } from '../model/slot.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
@@ -125,7 +125,7 @@ export class Snapshot {
     }
     const end = this.#parts.store.hasHiddenEntries ? Math.min(SLOT_COUNT, this.#slot + HIDDEN_SLOTS) : SLOT_COUNT
     while (this.#slot < end && batch.bytes < bytes) {
-      this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add, LARGE_SLOT_ENTRIES)
+      this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add, SLOT_ENTRIES_PER_TURN)
       if (this.#position !== null) return
       this.#slot++
     }

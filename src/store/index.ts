@@ -20,7 +20,7 @@ export type {
   StoreStats,
 } from './store.ts'
 
-export { LARGE_BYTES } from './store.ts'
+export { MAKE_ROOM_BYTES } from './store.ts'
 
 /**
  * Returns an empty store. `random` provides the key of the hash function and the samples for

@@ -29,10 +29,10 @@ import { MAX_KEY_BYTES } from '../model/entry-codec.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
-import { LARGE_VALUE_BYTES, takeOver } from '../model/large-value.ts'
+import { OWN_BUFFER_BYTES, takeOver } from '../model/own-buffer.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
-import { LARGE_SLOT_ENTRIES, slotOf } from '../model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { DATABASES, databaseOf, LEASES, storedKey } from '../model/stored-key.ts'
@@ -71,7 +71,7 @@ import {
   type DropReason,
   type EntryInfo,
   type EvictionPolicy,
-  LARGE_BYTES,
+  MAKE_ROOM_BYTES,
   type RandomKeyOutcome,
   type Rules,
   type SearchQuery,
@@ -359,7 +359,7 @@ export class SlabStore implements Store {
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
     this.#evictor.expect(address, Math.ceil(growthBytes / GRANULE_BYTES), nowMs)
     this.#revision++
-    this.#evictor.prepareExpected(nowMs, Math.min(end - start, LARGE_BYTES) / GROWTH_BYTES_PER_STEP, address)
+    this.#evictor.prepareExpected(nowMs, Math.min(end - start, MAKE_ROOM_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
 
   /** Applies an entry under a higher limit. `sweep` releases the memory when enough is free. */
@@ -439,7 +439,7 @@ export class SlabStore implements Store {
   }
 
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean {
-    if (bytes < LARGE_BYTES) return true
+    if (bytes < MAKE_ROOM_BYTES) return true
     this.#revision++
     this.#evictor.begin(nowMs, 0)
     const isDone = this.#evictor.prepare(this.#indexes.records.mostGranulesFor(bytes), maxSteps)
@@ -594,7 +594,7 @@ export class SlabStore implements Store {
   }
 
   slotDigest(slot: number): SlotDigest {
-    if (this.slotEntries(slot) <= LARGE_SLOT_ENTRIES) this.#removeAll(this.#invisible.inSlot(slot))
+    if (this.slotEntries(slot) <= SLOT_ENTRIES_PER_TURN) this.#removeAll(this.#invisible.inSlot(slot))
     return this.#indexes.digests.of(slot)
   }
 
@@ -786,7 +786,7 @@ export class SlabStore implements Store {
   #write(block: number, entry: Entry, writer: number): void {
     const { arena, records } = this.#indexes
     const { value, valueStart, valueEnd } = entry
-    if (valueEnd - valueStart >= LARGE_VALUE_BYTES) {
+    if (valueEnd - valueStart >= OWN_BUFFER_BYTES) {
       const isInBlock = value === records.bytesOf(block)
       if (isInBlock || this.#mayAdopt(value, records.bytesOf(block).length)) {
         const start = records.valueStartFor(block, entry)
@@ -942,7 +942,7 @@ export class SlabStore implements Store {
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
     if (!hasTagsOutside || !this.#isOutside(entry.key)) return entry.copy()
-    const isLarge = entry.valueEnd - entry.valueStart >= LARGE_VALUE_BYTES
+    const isLarge = entry.valueEnd - entry.valueStart >= OWN_BUFFER_BYTES
     return entry.value === entry.key || isLarge || this.#isOutside(entry.value) ? entry : entry.copy()
   }
 

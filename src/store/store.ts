@@ -56,7 +56,7 @@ export type { EvictionPolicy }
  * Entries of this size or more need `Store.makeRoom`. For smaller ones, `apply` evicts at most a
  * few hundred entries.
  */
-export const LARGE_BYTES: number = 32 * 1024
+export const MAKE_ROOM_BYTES: number = 32 * 1024
 
 export interface StoreOptions {
   /** Limit for all entries and indexes, in bytes. Eviction keeps the store below it. */
@@ -195,7 +195,7 @@ export interface Store {
 
   /**
    * Stores the entry if its version is above the stored one and no rule covers it. Copies all
-   * bytes, except as in `model/large-value.ts`. May evict others. The slot, and the position from a
+   * bytes, except as in `model/own-buffer.ts`. May evict others. The slot, and the position from a
    * `peek` at this key, can be passed. The value can be that of the stored entry, changed in place.
    * `delta` is for the log. O(1).
    */
@@ -363,7 +363,7 @@ export interface Store {
 
   /**
    * Updated with every change. O(1), but if `hasHiddenEntries`, those of the slot are removed
-   * first. A slot with more than `LARGE_SLOT_ENTRIES` keeps them, and they count.
+   * first. A slot with more than `SLOT_ENTRIES_PER_TURN` keeps them, and they count.
    */
   slotDigest(slot: number): SlotDigest
 

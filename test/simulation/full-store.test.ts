@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, ExpiryMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import type { EvictionPolicy } from '../../src/store/index.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { type Asked, ask, type Change, getOf, setOf } from '../support/operations.ts'
@@ -267,7 +267,7 @@ test('a large slot gets in sync with one snapshot while its primary evicts from 
   const { replication } = scene.run.start(name).node.internals
   scene.run.runUntil(() => scene.total('snapshotEntriesTotal') > 0, 30_000, 'the snapshot', 1)
   const [entries, { evictedTotal }] = [primary.store.slotEntries(slot), primary.store.stats()]
-  assert.ok(entries > LARGE_SLOT_ENTRIES && scene.total('snapshotEntriesTotal') < entries / 2)
+  assert.ok(entries > SLOT_ENTRIES_PER_TURN && scene.total('snapshotEntriesTotal') < entries / 2)
   for (let ms = 0; !replication.isInSync(slot); ms++) {
     assert.ok(ms < 1000, 'the copy is not in sync after a second')
     write(30)

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { LARGE_SLOT_ENTRIES, SLOT_COUNT, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
 import { BusyClock } from '../support/busy-clock.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
@@ -14,7 +14,7 @@ import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 const test = suite('simulation: databases that are not sharded')
 
 const node = { unshardedDatabases: 0b11 }
-const MANY = 3 * LARGE_SLOT_ENTRIES
+const MANY = 3 * SLOT_ENTRIES_PER_TURN
 
 const scenes: SimulatedResp[] = []
 test.after.each(async () => {

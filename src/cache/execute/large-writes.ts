@@ -9,7 +9,7 @@
  * would grow to its limit, and the replica would need a snapshot.
  */
 import { TimeSlice } from '../../lib/time-slice.ts'
-import { LARGE_BYTES } from '../../store/index.ts'
+import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 
 /** Steps of the store between two looks at the clock. */
@@ -45,7 +45,7 @@ export class LargeWrites {
 
   /** Whether a write of this size may be executed now. If not, it has to `wait`. */
   mayBegin(slot: number, bytes: number): boolean {
-    if (bytes < LARGE_BYTES) return true
+    if (bytes < MAKE_ROOM_BYTES) return true
     return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(slot, bytes)
   }
 

@@ -30,7 +30,7 @@ import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
-import { giveAway, LARGE_VALUE_BYTES } from '../../model/large-value.ts'
+import { giveAway, OWN_BUFFER_BYTES } from '../../model/own-buffer.ts'
 import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
@@ -543,7 +543,7 @@ export class OperationRunner {
     const taken = this.#store.peek(target, 0, target.length, other) && other.isLive(state.nowMs)
     if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
     const { found } = state
-    const isLarge = found.valueEnd - found.valueStart >= LARGE_VALUE_BYTES
+    const isLarge = found.valueEnd - found.valueStart >= OWN_BUFFER_BYTES
     const source = found.copy(!isLarge)
     if (isLarge) source.setValue(found.value, found.valueStart, found.valueEnd).copyTags(found)
     const isMove = (operation.flags & Flag.MayBeMissing) !== 0

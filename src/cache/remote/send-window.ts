@@ -6,7 +6,7 @@
  * A long queue in a stream would also delay its keepalive pings until the connection is closed.
  */
 import type { Clock } from '../../lib/clock.ts'
-import { LARGE_BYTES } from '../../store/index.ts'
+import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import { SEND_WINDOW_BYTES } from '../options.ts'
 
 interface Window {
@@ -29,7 +29,7 @@ export class SendWindows {
    * Otherwise `retry` is called when an earlier request has left.
    */
   enter(name: string, bytes: number, retry: () => void): boolean {
-    if (bytes < LARGE_BYTES) return true
+    if (bytes < MAKE_ROOM_BYTES) return true
     const window = this.#windows.get(name) ?? { bytes: 0, waiting: [] }
     this.#windows.set(name, window)
     const hasRoom = window.bytes < SEND_WINDOW_BYTES
@@ -40,7 +40,7 @@ export class SendWindows {
 
   /** Takes effect at the end of the turn, because a retry may leave within its own call. */
   leave(name: string, bytes: number): void {
-    if (bytes >= LARGE_BYTES) this.#clock.soon(() => this.#release(name, bytes))
+    if (bytes >= MAKE_ROOM_BYTES) this.#clock.soon(() => this.#release(name, bytes))
   }
 
   #release(name: string, bytes: number): void {

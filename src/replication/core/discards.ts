@@ -9,7 +9,7 @@
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
-import { LARGE_SLOT_ENTRIES } from '../../model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import { DELETED_ENTRIES_PER_TURN } from '../options.ts'
@@ -57,7 +57,7 @@ export class Discards {
     const { ms, counter } = this.#store.highestStamp
     const newestMs = this.#store.slotNewestMs(slot)
     const until = { ms: newestMs, counter: newestMs < ms ? MAX_COUNTER : counter }
-    const discard = { selection: selection ?? (entries > LARGE_SLOT_ENTRIES ? ALL : null), until, position: null }
+    const discard = { selection: selection ?? (entries > SLOT_ENTRIES_PER_TURN ? ALL : null), until, position: null }
     this.#pending.set(slot, [...(this.#pending.get(slot) ?? []), discard])
     this.slots.add(slot)
     this.#continue()
@@ -65,7 +65,7 @@ export class Discards {
 
   /** Completes the discards of the slot now, unless it is large. Returns whether none is left. */
   finish(slot: number): boolean {
-    while (this.slots.has(slot) && this.#store.slotEntries(slot) <= LARGE_SLOT_ENTRIES) this.#step(slot)
+    while (this.slots.has(slot) && this.#store.slotEntries(slot) <= SLOT_ENTRIES_PER_TURN) this.#step(slot)
     return !this.slots.has(slot)
   }
 

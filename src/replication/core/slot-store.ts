@@ -6,7 +6,7 @@ import type { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import type { RequestBatch } from '../../model/request-batch.ts'
-import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT } from '../../model/slot.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { StoreLog } from '../../model/store-log.ts'
 import type { TagRule } from '../../model/tags.ts'
@@ -69,7 +69,7 @@ export interface SlotStore {
 
 /** The digest of a slot, or `null` if it includes entries that a rule has hidden. */
 export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
-  return store.hasHiddenEntries && store.slotEntries(slot) > LARGE_SLOT_ENTRIES ? null : store.slotDigest(slot)
+  return store.hasHiddenEntries && store.slotEntries(slot) > SLOT_ENTRIES_PER_TURN ? null : store.slotDigest(slot)
 }
 
 /** The memory of the entries of these slots. */

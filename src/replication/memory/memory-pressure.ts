@@ -13,7 +13,7 @@
  * - Any other copy is given up if it does not fit even with some memory above the limit.
  */
 import { coalesced } from '../../lib/clock.ts'
-import { LARGE_SLOT_ENTRIES, SLOT_COUNT } from '../../model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
@@ -166,7 +166,7 @@ export class MemoryPressure {
     const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
     let entries = 0
     for (const slot of filled.size > 0 ? filled : this.#yielding) {
-      if (!isShort() || discards.slots.size > 0 || entries > LARGE_SLOT_ENTRIES) break
+      if (!isShort() || discards.slots.size > 0 || entries > SLOT_ENTRIES_PER_TURN) break
       this.#filled.delete(slot)
       if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
       entries += 1 + store.slotEntries(slot)

@@ -41,7 +41,7 @@ import {
   ROOMY_SHARE,
   TOMBSTONE_SHARE,
 } from '../options.ts'
-import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
+import { type DropReason, MAKE_ROOM_BYTES, type StoreOptions } from '../store.ts'
 import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
@@ -60,7 +60,7 @@ const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
  * afterwards.
  */
 const CLEARED_TOGETHER = 16
-const LARGE_GRANULES = LARGE_BYTES / GRANULE_BYTES
+const MAKE_ROOM_GRANULES = MAKE_ROOM_BYTES / GRANULE_BYTES
 
 export class Evictor {
   readonly #indexes: Indexes
@@ -238,7 +238,7 @@ export class Evictor {
    */
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
-    if (granules >= LARGE_GRANULES) {
+    if (granules >= MAKE_ROOM_GRANULES) {
       if (this.#clearsExtents(granules)) this.prepare(granules, Number.POSITIVE_INFINITY)
       if (this.#isPrepared(granules)) return true
       this.#release()
@@ -325,7 +325,7 @@ export class Evictor {
   #compact(granules: number): number {
     // The compactor can move all other held blocks.
     this.#release()
-    return this.#compactor.step(granules < LARGE_GRANULES)
+    return this.#compactor.step(granules < MAKE_ROOM_GRANULES)
   }
 
   /** Removes entries that no client can see. Returns the work, or 0 if there are none. */
@@ -430,7 +430,7 @@ export class Evictor {
   /** A block of at least `granules`, or 0 if neither evicting nor moving provides one. */
   readonly allocate = (granules: number): number => {
     const { arena } = this.#indexes
-    if (granules >= LARGE_GRANULES && this.#isPrepared(granules)) {
+    if (granules >= MAKE_ROOM_GRANULES && this.#isPrepared(granules)) {
       const prepared = this.#prepared
       this.#prepared = 0
       arena.shrink(prepared, granules)

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry } from '../../../src/model/entry.ts'
-import { LARGE_SLOT_ENTRIES, slotOf } from '../../../src/model/slot.ts'
+import { SLOT_ENTRIES_PER_TURN, slotOf } from '../../../src/model/slot.ts'
 import { Discards } from '../../../src/replication/core/discards.ts'
 import { DELETED_ENTRIES_PER_TURN } from '../../../src/replication/options.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -24,7 +24,7 @@ function filled(count: number) {
 }
 
 test('one turn examines a limited number of entries, and `finish` completes an ordinary slot', () => {
-  const { store, discards } = filled(LARGE_SLOT_ENTRIES)
+  const { store, discards } = filled(SLOT_ENTRIES_PER_TURN)
   discards.begin(SLOT, { selects: ({ ms }) => ms > 10 })
   assert.ok(discards.slots.has(SLOT) && store.slotEntries(SLOT) > 10)
   assert.ok(discards.finish(SLOT))
@@ -32,7 +32,7 @@ test('one turn examines a limited number of entries, and `finish` completes an o
 })
 
 test('a large slot takes several turns, and keeps the entries that arrive meanwhile', () => {
-  const count = 3 * LARGE_SLOT_ENTRIES
+  const count = 3 * SLOT_ENTRIES_PER_TURN
   const { clock, store, discards } = filled(count)
   discards.begin(SLOT)
   assert.not(discards.finish(SLOT))
@@ -52,7 +52,7 @@ test('a second discard of a slot does not replace the first, and `remove` gets t
 })
 
 test('an entry that is written during a discard stays, even if another slot has a later one', () => {
-  const { clock, store, discards } = filled(3 * LARGE_SLOT_ENTRIES)
+  const { clock, store, discards } = filled(3 * SLOT_ENTRIES_PER_TURN)
   store.apply(entryOf('', 1_000_000).setKey(Buffer.from('in another slot')), 0)
   discards.begin(SLOT)
   for (let i = 0; i < 100; i++) store.apply(entryOf(`new ${i}`, 999_999), 0)

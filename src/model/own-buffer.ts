@@ -11,7 +11,7 @@
  * A value of this length has a buffer of its own in the store. Its bytes stay valid until its key
  * gets another value, also if the entry is evicted or deleted. Above half of the largest segment.
  */
-export const LARGE_VALUE_BYTES = 4 * 1024 * 1024
+export const OWN_BUFFER_BYTES = 4 * 1024 * 1024
 /** With this many bytes in addition to the value, a buffer has room for any key and header. */
 export const RECORD_ROOM_BYTES = 72 * 1024
 
