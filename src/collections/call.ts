@@ -20,7 +20,7 @@ import { StringReader, writeNull, writeString } from './item-encoding.ts'
  */
 export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
-/** Limit for the reply to a pop. It must fit into a message between members, and reach a client. */
+/** Limit for the reply to a pop. It must fit into a message between elements, and reach a client. */
 const MAX_POPPED_BYTES = 60 * 1024 * 1024
 /** The most by which a string is longer in a reply than in the results. */
 export const STRING_FRAME_BYTES = 7

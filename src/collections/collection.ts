@@ -10,7 +10,7 @@
  * value. All numbers are little-endian. The header is:
  *
  *     u8 kind with the highest bit set | 3 unused bytes | u32 used | u32 content |
- *     2 x (u32 leaves | u32 items), for `items` and `members` | free lists
+ *     2 x (u32 leaves | u32 items), for `items` and `scores` | free lists
  *
  * This file decides about the size of the value. A new collection has no unused bytes. A command
  * announces what it adds, and runs in the memory of the store if that fits. Else it runs in a copy
@@ -25,10 +25,10 @@ import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { OWN_BUFFER_BYTES, RECORD_ROOM_BYTES } from '../model/own-buffer.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { ENTRY_BYTES, HEADER_BYTES, Leaves } from './leaves.ts'
-import { indexBytesFor, indexMembers } from './member-index.ts'
+import { indexBytesFor, indexElements } from './score-index.ts'
 import { Sequence } from './sequence.ts'
 
-/** The largest collection. It must fit into one message between members, with some room. */
+/** The largest collection. It must fit into one message between elements, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 /**
  * No command makes the items and the directory larger than this. Without some unused bytes, each
@@ -61,7 +61,7 @@ const ITEMS_AT = 1
 const USED_AT = 4
 const CONTENT_AT = 8
 const ITEM_COUNTS_AT = 12
-const MEMBER_COUNTS_AT = 20
+const SCORE_COUNTS_AT = 20
 
 /** Larger buffers are not kept. */
 const MAX_KEPT_BYTES = 64 * 1024
@@ -85,10 +85,10 @@ export class Collection extends Leaves {
   isLarge = false
   /** Number of items of a small collection. Its size is `used`. */
   smallItems = 0
-  /** The index of a large sorted set. See `member-index.ts`. */
-  readonly members: Sequence = new Sequence(this, null)
+  /** The index of a large sorted set. See `score-index.ts`. */
+  readonly scores: Sequence = new Sequence(this, null)
   /** All items, in their order. */
-  readonly items: Sequence = new Sequence(this, this.members)
+  readonly items: Sequence = new Sequence(this, this.scores)
   #memory: Buffer | null = null
   /** `content` before the command, or 0 if the collection was small. */
   #formerContent = 0
@@ -97,8 +97,8 @@ export class Collection extends Leaves {
 
   constructor() {
     super()
-    this.members.isHashed = true
-    this.members.hasValues = true
+    this.scores.isHashed = true
+    this.scores.hasValues = true
   }
 
   /** Reads the collection in `value[start, end)`, which stays valid until the store changes. */
@@ -114,7 +114,7 @@ export class Collection extends Leaves {
       this.undoLog?.save(value, start, start + HEADER_BYTES)
       this.used = uint32At(value, start + USED_AT)
       this.content = uint32At(value, start + CONTENT_AT)
-      this.leaves = this.#readCounts(this.items, ITEM_COUNTS_AT) + this.#readCounts(this.members, MEMBER_COUNTS_AT)
+      this.leaves = this.#readCounts(this.items, ITEM_COUNTS_AT) + this.#readCounts(this.scores, SCORE_COUNTS_AT)
     } else {
       this.used = end - start
       this.smallItems = value.readUInt16LE(start + ITEMS_AT)
@@ -231,7 +231,7 @@ export class Collection extends Leaves {
     putUint32(buffer, start + USED_AT, this.used)
     putUint32(buffer, start + CONTENT_AT, this.content)
     this.#writeCounts(this.items, ITEM_COUNTS_AT)
-    this.#writeCounts(this.members, MEMBER_COUNTS_AT)
+    this.#writeCounts(this.scores, SCORE_COUNTS_AT)
   }
 
   #setKind(kind: CollectionKind): void {
@@ -247,7 +247,7 @@ export class Collection extends Leaves {
   }
 
   #neededFor(packedBytes: number): number {
-    const scattered = this.items.isHashed ? this.items.total : 2 * this.members.total
+    const scattered = this.items.isHashed ? this.items.total : 2 * this.scores.total
     return packedBytes + Math.min(scattered * SLACK.itemBytes, packedBytes * SLACK.share)
   }
 
@@ -298,7 +298,7 @@ export class Collection extends Leaves {
     if (this.isLarge) buffer.copy(copy, bytes - this.leaves * ENTRY_BYTES, start + this.directoryAt, end)
     this.#use(copy, bytes)
     this.items.relocate(-start)
-    this.members.relocate(-start)
+    this.scores.relocate(-start)
   }
 
   /** Shortens a copy to `bytes`, if it is longer. */
@@ -318,7 +318,7 @@ export class Collection extends Leaves {
     this.content = 0
     this.leaves = 0
     this.#readCounts(this.items, ITEM_COUNTS_AT)
-    this.#readCounts(this.members, MEMBER_COUNTS_AT)
+    this.#readCounts(this.scores, SCORE_COUNTS_AT)
   }
 
   /** Copies a stored collection into a smaller value, and merges its short leaves. */
@@ -326,7 +326,7 @@ export class Collection extends Leaves {
     this.#writeHeader()
     const former = new Collection().open(this.buffer, this.start, this.end)
     this.#clear(bytes)
-    this.members.appendAll(former.members)
+    this.scores.appendAll(former.scores)
     this.items.appendAll(former.items)
   }
 
@@ -339,9 +339,9 @@ export class Collection extends Leaves {
     const content = this.#withIndex(added, small.length + bytes)
     // `finish` removes the unused bytes, so the command may have many.
     this.#clear(HEADER_BYTES + content + Math.max(content >>> 1, this.#entryBytesFor(added + 1)))
-    if (isSorted) this.members.appendLeaf(NO_BYTES, 0, 0, 0, 0)
+    if (isSorted) this.scores.appendLeaf(NO_BYTES, 0, 0, 0, 0)
     this.items.appendLeaf(small, 0, small.length, smallItems, 0)
-    if (isSorted) indexMembers(this, small)
+    if (isSorted) indexElements(this, small)
   }
 
   #makeSmall(): void {

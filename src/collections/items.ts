@@ -7,10 +7,10 @@ import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
-import { scanMembers } from './member-index.ts'
+import { scanElements } from './score-index.ts'
 import type { Sequence } from './sequence.ts'
 
-/** Which parts of an item a command returns. Members of sets are keys, and scores are values. */
+/** Which parts of an item a command returns. Elements of sets are keys, and scores are values. */
 export const ItemPart = flags('ItemPart', {
   Keys: 1,
   Values: 2,
@@ -83,7 +83,7 @@ export function scanItems(call: Call): null {
   }
   call.count =
     isLarge && kind === ValueKind.SortedSet
-      ? scanMembers(collection, cursor, count, visit)
+      ? scanElements(collection, cursor, count, visit)
       : items.scan(cursor, count, () => visit(items))
   return null
 }

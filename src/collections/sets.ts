@@ -1,4 +1,4 @@
-/** Commands on sets. Items are the members. */
+/** Commands on sets. Items are the elements. */
 
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
@@ -10,26 +10,26 @@ import { stringEnd } from './item-encoding.ts'
 import { allItems, countItems, editForItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const SetCommand = codes('SetCommand', {
-  /** Adds members. `count`: new members. */
+  /** Adds elements. `count`: new elements. */
   Add: 30,
-  /** Removes members. `count`: removed members. */
+  /** Removes elements. `count`: removed elements. */
   Remove: 31,
-  /** Returns an empty string for each existing member, null for others. */
+  /** Returns an empty string for each existing element, null for others. */
   Has: 32,
-  /** `count`: number of members. */
+  /** `count`: number of elements. */
   Length: 33,
-  /** Returns all members. */
+  /** Returns all elements. */
   All: 34,
   /** Returns a page of items, with the arguments of `scanItems`. */
   Scan: 35,
   /** Returns random items, with the arguments of `randomItems`. */
   Random: 36,
-  /** Removes and returns members, with the arguments of `SetCommand.Random`. */
+  /** Removes and returns elements, with the arguments of `SetCommand.Random`. */
   Pop: 37,
 })
 export type SetCommand = CodeOf<typeof SetCommand>
 
-function addMembers(call: Call): null {
+function addElements(call: Call): null {
   const { args, collection } = call
   const { items } = collection
   const { buffer } = args
@@ -48,7 +48,7 @@ function addMembers(call: Call): null {
   return null
 }
 
-function hasMembers(call: Call): null {
+function hasElements(call: Call): null {
   const { args, collection } = call
   while (args.hasMore) {
     const { start, end } = args.next()
@@ -58,7 +58,7 @@ function hasMembers(call: Call): null {
   return null
 }
 
-function popMembers(call: Call): ErrorCode | null {
+function popElements(call: Call): ErrorCode | null {
   const error = randomItems(call)
   if (error !== null || call.results.length === 0) return error
   const popped = call.results.view()
@@ -72,12 +72,12 @@ function popMembers(call: Call): ErrorCode | null {
 }
 
 export const SET_COMMANDS = tableOf(SetCommand, {
-  Add: writeRow(ValueKind.Set, EventCode.SetAdd, addMembers),
+  Add: writeRow(ValueKind.Set, EventCode.SetAdd, addElements),
   Remove: writeRow(ValueKind.Set, EventCode.SetRemove, removeItems),
-  Has: readRow(ValueKind.Set, hasMembers),
+  Has: readRow(ValueKind.Set, hasElements),
   Length: readRow(ValueKind.Set, countItems),
   All: readRow(ValueKind.Set, allItems),
   Scan: readRow(ValueKind.Set, scanItems),
   Random: readRow(ValueKind.Set, randomItems),
-  Pop: writeRow(ValueKind.Set, EventCode.SetPop, popMembers),
+  Pop: writeRow(ValueKind.Set, EventCode.SetPop, popElements),
 })

@@ -1,10 +1,10 @@
 /**
- * Commands on sorted sets. Items are members with their scores, as doubles. They are in order of
- * score, and for equal scores in byte order of the members.
+ * Commands on sorted sets. Items are elements with their scores, as doubles. They are in order of
+ * score, and for equal scores in byte order of the elements.
  *
- * `collection.items` has this order. `collection.members` finds the score of a member, also in a
+ * `collection.items` has this order. `collection.scores` finds the score of an element, also in a
  * small sorted set, where both are the same leaf. In a large one, it is an index
- * (`member-index.ts`), so a change concerns both.
+ * (`score-index.ts`), so a change concerns both.
  */
 
 import { compareBytes } from '../lib/bytes.ts'
@@ -15,27 +15,27 @@ import { EventCode } from '../model/key-event.ts'
 import { type Call, readRow, writeRow } from './call.ts'
 import { doubleAt, stringEnd, writeDouble } from './item-encoding.ts'
 import { randomItems, scanItems } from './items.ts'
-import { addToIndex, findMember, removeFromIndex, seekFound } from './member-index.ts'
+import { addToIndex, findElement, removeFromIndex, seekFound } from './score-index.ts'
 
 export const SortedSetCommand = codes('SortedSetCommand', {
   /**
-   * Adds members or changes their scores: options, n x (member, score). `count`: new members. With
-   * `AddOption.Increment`, adds to the score of the only member, and returns the sum or null.
+   * Adds elements or changes their scores: options, n x (element, score). `count`: new elements. With
+   * `AddOption.Increment`, adds to the score of the only element, and returns the sum or null.
    */
   Add: 80,
-  /** Returns the scores of members, null for missing ones. */
+  /** Returns the scores of elements, null for missing ones. */
   Scores: 81,
-  /** Removes members. `count`: removed members. */
+  /** Removes elements. `count`: removed elements. */
   Remove: 82,
-  /** Returns the score of a member, or null: options, member. `count`: its rank, from 0. */
+  /** Returns the score of an element, or null: options, element. `count`: its rank, from 0. */
   Rank: 83,
-  /** Returns the members in a range (see `rangeOf`). `count`: their number. */
+  /** Returns the elements in a range (see `rangeOf`). `count`: their number. */
   Range: 84,
-  /** `count`: number of members in a range. */
+  /** `count`: number of elements in a range. */
   Count: 85,
-  /** Removes a range. `count`: removed members. */
+  /** Removes a range. `count`: removed elements. */
   RemoveRange: 86,
-  /** Removes a range and returns its members. */
+  /** Removes a range and returns its elements. */
   Pop: 87,
   /** Returns a page of items, with the arguments of `scanItems`. */
   Scan: 88,
@@ -51,9 +51,9 @@ export const AddOption = flags('AddOption', {
   IfGreater: 4,
   IfLess: 8,
   Increment: 16,
-  /** `count` includes members whose score has changed. */
+  /** `count` includes elements whose score has changed. */
   CountChanges: 32,
-  /** The members are new, and in the order of a sorted set after all others. */
+  /** The elements are new, and in the order of a sorted set after all others. */
   InOrder: 64,
 })
 
@@ -75,15 +75,15 @@ export const RangeOption = flags('RangeOption', {
 })
 
 /**
- * The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before a member. Else it is `(`.
+ * The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before an element. Else it is `(`.
  */
 const BELOW_ALL = 0x2d
 const ABOVE_ALL = 0x2b
 const INCLUSIVE = 0x5b
 
-function addMembers(call: Call): ErrorCode | null {
+function addElements(call: Call): ErrorCode | null {
   const { args, collection, item, results } = call
-  const { items, members } = collection
+  const { items, scores } = collection
   const { buffer } = args
   const options = args.integer()
   if ((options & AddOption.Increment) !== 0) call.event = EventCode.SortedSetIncrement
@@ -91,8 +91,8 @@ function addMembers(call: Call): ErrorCode | null {
     const { at, start, end } = args.next()
     let score = args.double()
     const isAppended = (options & AddOption.InOrder) !== 0
-    const exists = !isAppended && findMember(collection, buffer, start, end)
-    const former = exists ? doubleAt(collection.buffer, members.keyEnd) : 0
+    const exists = !isAppended && findElement(collection, buffer, start, end)
+    const former = exists ? doubleAt(collection.buffer, scores.keyEnd) : 0
     if ((options & AddOption.Increment) !== 0) {
       if (exists) score += former
       if (Number.isNaN(score)) return 'SCORE_NOT_A_NUMBER'
@@ -103,10 +103,10 @@ function addMembers(call: Call): ErrorCode | null {
     item.reset()
     item.raw(buffer, at, end)
     writeDouble(item, score)
-    if (!call.changed && !editFrom(call, at, options) && exists) findMember(collection, buffer, start, end)
+    if (!call.changed && !editFrom(call, at, options) && exists) findElement(collection, buffer, start, end)
     if (exists) {
       seekFound(collection, buffer, start, end)
-      if (collection.isLarge) collection.buffer.writeDoubleLE(score, members.valueStart)
+      if (collection.isLarge) collection.buffer.writeDoubleLE(score, scores.valueStart)
       items.remove()
     }
     if (isAppended) items.end()
@@ -120,7 +120,7 @@ function addMembers(call: Call): ErrorCode | null {
 }
 
 /**
- * Calls `Collection.edit` for the members from position `first` of the arguments on. Returns
+ * Calls `Collection.edit` for the elements from position `first` of the arguments on. Returns
  * whether the cursors are still valid.
  */
 function editFrom({ args, collection }: Call, first: number, options: number): boolean {
@@ -130,16 +130,16 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
   let added = count
   let bytes = args.remainingBytes
   const hasRoom = collection.hasRoom(count, bytes)
-  // Members that only get another score may still fit.
+  // Elements that only get another score may still fit.
   while (!hasRoom && collection.length > 0 && args.hasMore) {
     const { at, start, end } = args.next()
     args.next()
-    if ((options & AddOption.IfExists) === 0 && !findMember(collection, buffer, start, end)) continue
+    if ((options & AddOption.IfExists) === 0 && !findElement(collection, buffer, start, end)) continue
     added--
     bytes -= args.end - at
   }
   args.end = present
-  // A new score can divide a leaf, but only new members count for a collection that stays small.
+  // A new score can divide a leaf, but only new elements count for a collection that stays small.
   collection.edit(!collection.isLarge && collection.hasRoom(added, bytes) ? added : count, bytes)
   return hasRoom
 }
@@ -155,25 +155,25 @@ function isRefused(options: number, exists: boolean, former: number, score: numb
 
 function getScores(call: Call): null {
   const { args, collection } = call
-  const { members } = collection
+  const { scores } = collection
   while (args.hasMore) {
     const { start, end } = args.next()
-    if (findMember(collection, args.buffer, start, end))
-      call.add(collection.buffer, members.valueStart, members.valueEnd)
+    if (findElement(collection, args.buffer, start, end))
+      call.add(collection.buffer, scores.valueStart, scores.valueEnd)
     else call.addNull()
   }
   return null
 }
 
-function removeMembers(call: Call): null {
+function removeElements(call: Call): null {
   const { args, collection } = call
-  const { items, members } = collection
+  const { items, scores } = collection
   while (args.hasMore) {
     const { start, end } = args.next()
-    if (!findMember(collection, args.buffer, start, end)) continue
+    if (!findElement(collection, args.buffer, start, end)) continue
     collection.edit(0, 0)
     seekFound(collection, args.buffer, start, end)
-    if (collection.isLarge) members.remove()
+    if (collection.isLarge) scores.remove()
     items.remove()
     call.count++
   }
@@ -183,14 +183,14 @@ function removeMembers(call: Call): null {
 
 function findRank(call: Call): null {
   const { args, collection } = call
-  const { items, members } = collection
+  const { items, scores } = collection
   const options = args.integer()
   const { start, end } = args.next()
-  if (!findMember(collection, args.buffer, start, end)) {
+  if (!findElement(collection, args.buffer, start, end)) {
     call.addNull()
     return null
   }
-  const { valueStart, valueEnd } = members
+  const { valueStart, valueEnd } = scores
   call.add(collection.buffer, valueStart, valueEnd)
   seekFound(collection, args.buffer, start, end)
   call.count = (options & RangeOption.Reversed) === 0 ? items.index : items.length - 1 - items.index
@@ -205,9 +205,9 @@ interface Range {
 }
 
 /**
- * Reads a range: options, minimum, maximum, and optionally the number of members to skip and the
- * maximum number of members. Ranks can be negative: they count from the end. With `RangeBy.Lex`,
- * all members should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves +
+ * Reads a range: options, minimum, maximum, and optionally the number of elements to skip and the
+ * maximum number of elements. Ranks can be negative: they count from the end. With `RangeBy.Lex`,
+ * all elements should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves +
  * items of a leaf).
  */
 function rangeOf(call: Call): Range {
@@ -225,8 +225,8 @@ function rangeOf(call: Call): Range {
     if (isReversed) [from, to] = [length - to, length - from]
   } else {
     const isByScore = (options & BY) === RangeBy.Score
-    from = isByScore ? indexOfScore(call, (options & RangeOption.AboveMin) !== 0) : indexOfMember(call, false)
-    to = isByScore ? indexOfScore(call, (options & RangeOption.BelowMax) === 0) : indexOfMember(call, true)
+    from = isByScore ? indexOfScore(call, (options & RangeOption.AboveMin) !== 0) : indexOfElement(call, false)
+    to = isByScore ? indexOfScore(call, (options & RangeOption.BelowMax) === 0) : indexOfElement(call, true)
   }
   if (args.hasMore) {
     const skipped = args.integer()
@@ -253,10 +253,10 @@ function indexOfScore({ args, collection }: Call, orEqual: boolean): number {
 }
 
 /**
- * The position of a limit on members. `isMax`: the next argument is a maximum, which can include
+ * The position of a limit on elements. `isMax`: the next argument is a maximum, which can include
  * itself.
  */
-function indexOfMember({ args, collection }: Call, isMax: boolean): number {
+function indexOfElement({ args, collection }: Call, isMax: boolean): number {
   const { buffer, items } = collection
   const { start, end } = args.next()
   const mark = args.buffer[start]
@@ -283,8 +283,8 @@ function returnRange(call: Call, { options, from, to }: Range): void {
   for (let left = to - from; left > 0; left--, items.next()) positions.push(items.at)
   if ((options & RangeOption.Reversed) !== 0) positions.reverse()
   for (const at of positions) {
-    const memberEnd = stringEnd(buffer, at)
-    results.raw(buffer, at, (options & RangeOption.WithScores) === 0 ? memberEnd : stringEnd(buffer, memberEnd))
+    const elementEnd = stringEnd(buffer, at)
+    results.raw(buffer, at, (options & RangeOption.WithScores) === 0 ? elementEnd : stringEnd(buffer, elementEnd))
   }
   call.count = to - from
 }
@@ -304,7 +304,7 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
   items.remove(to - from)
 }
 
-/** The most by which a member and its score, as text, are longer in a reply than in the results. */
+/** The most by which an element and its score, as text, are longer in a reply than in the results. */
 const SCORED_FRAME_BYTES = 34
 
 const REMOVE_EVENTS: readonly number[] = [
@@ -314,9 +314,9 @@ const REMOVE_EVENTS: readonly number[] = [
 ]
 
 export const SORTED_SET_COMMANDS = tableOf(SortedSetCommand, {
-  Add: writeRow(ValueKind.SortedSet, EventCode.SortedSetAdd, addMembers),
+  Add: writeRow(ValueKind.SortedSet, EventCode.SortedSetAdd, addElements),
   Scores: readRow(ValueKind.SortedSet, getScores),
-  Remove: writeRow(ValueKind.SortedSet, EventCode.SortedSetRemove, removeMembers),
+  Remove: writeRow(ValueKind.SortedSet, EventCode.SortedSetRemove, removeElements),
   Rank: readRow(ValueKind.SortedSet, findRank),
   Range: readRow(ValueKind.SortedSet, getRange),
   Count: readRow(ValueKind.SortedSet, (call) => {

@@ -140,10 +140,10 @@ test('a sorted sequence stays in order', () => {
     const value = randomText(random, 20).slice(-6)
     const bytes = item(value, 'v')
     stored.change(ValueKind.SortedSet, 1, bytes.length, (collection) => {
-      const { items, members } = collection
+      const { items, scores } = collection
       items.seekFirst(() => text(collection, items.keyStart, items.keyEnd) < value)
       items.insert(bytes, 0, bytes.length)
-      if (collection.isLarge) members.add(bytes, 0, bytes.length)
+      if (collection.isLarge) scores.add(bytes, 0, bytes.length)
     })
     model.push(value)
   }

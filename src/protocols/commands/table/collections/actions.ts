@@ -8,7 +8,7 @@ import { Flag, Op, Operation, type Outcome } from '../../../../cache/operation.t
 import {
   type CommandCode,
   createCollection,
-  MemberSource,
+  ElementSource,
   StringReader,
   stringBytes,
   writesCollection,
@@ -80,12 +80,12 @@ export function runCommand(
  * Reads the elements of the key in argument `i`, as a part of an atomic command. Throws
  * `CacheError` if its type is not in `kinds`. The elements are valid until the next write.
  */
-export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): MemberSource {
+export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): ElementSource {
   const operation = on(new Operation(), Op.Get, args, i)
   operation.flags = Flag.AnyType
   const { entry } = execute(operation)
   if (entry !== null && !kinds.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
-  return new MemberSource(entry)
+  return new ElementSource(entry)
 }
 
 /**

@@ -4,8 +4,8 @@ import { Operation } from '../../../../cache/operation.ts'
 import {
   differenceOf,
   intersectionOf,
-  type MemberSource,
-  type ScoredMember,
+  type ElementSource,
+  type ScoredElement,
   SetCommand,
   unionOf,
   writeString,
@@ -21,13 +21,13 @@ import type { AtomicCommand, CommandRow } from '../command.ts'
 import { prepareStrings, runCommand, sourceAt, storeCollection } from './actions.ts'
 import { limitOption } from './several-keys.ts'
 
-type Combine = (sources: readonly MemberSource[]) => ScoredMember[]
+type Combine = (sources: readonly ElementSource[]) => ScoredElement[]
 
 const intersect: Combine = (sources) => intersectionOf(sources, Math.min)
 const unite: Combine = (sources) => unionOf(sources, Math.min)
 
 /** Returns the sets in arguments `first` to `last`. */
-function setsAt(args: Arguments, execute: Execute, first: number, last: number): MemberSource[] {
+function setsAt(args: Arguments, execute: Execute, first: number, last: number): ElementSource[] {
   return Array.from({ length: last - first + 1 }, (_, i) => sourceAt(args, execute, first + i, [ValueKind.Set]))
 }
 
@@ -35,15 +35,15 @@ function replies(combine: Combine): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const members = combine(setsAt(args, execute, 1, args.count - 1))
     reply.set(members.length)
-    for (const { member } of members) reply.bulk(Buffer.from(member, 'latin1'))
+    for (const { element } of members) reply.bulk(Buffer.from(element, 'latin1'))
   }
 }
 
 function stores(combine: Combine, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const strings = new ByteWriter()
-    for (const { member } of combine(setsAt(args, execute, 2, args.count - 1)))
-      writeString(strings, Buffer.from(member, 'latin1'))
+    for (const { element } of combine(setsAt(args, execute, 2, args.count - 1)))
+      writeString(strings, Buffer.from(element, 'latin1'))
     reply.integer(storeCollection(execute, args, 1, SetCommand.Add, strings.view(), event))
   }
 }

@@ -5,10 +5,10 @@ import {
   type Aggregate,
   differenceOf,
   intersectionOf,
-  type MemberSource,
+  type ElementSource,
   RangeBy,
   RangeOption,
-  type ScoredMember,
+  type ScoredElement,
   SortedSetCommand,
   type StringReader,
   unionOf,
@@ -37,7 +37,7 @@ const AGGREGATES: Readonly<Record<string, Aggregate>> = {
 }
 
 /** Reads the number of sources in argument `countAt`, and the sources after it. */
-function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: string): MemberSource[] {
+function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: string): ElementSource[] {
   const count = integerArgument(args, countAt)
   if (count < 1) throw new ReplyError(`ERR at least 1 input key is needed for '${command}' command`)
   if (count > args.count - countAt - 1) throw new ReplyError(SYNTAX_ERROR)
@@ -46,10 +46,10 @@ function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: 
   )
 }
 
-type Combine = (sources: readonly MemberSource[], aggregate: Aggregate) => ScoredMember[]
+type Combine = (sources: readonly ElementSource[], aggregate: Aggregate) => ScoredElement[]
 
 interface Combination {
-  readonly members: ScoredMember[]
+  readonly members: ScoredElement[]
   readonly hasScores: boolean
 }
 
@@ -86,9 +86,9 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
     const { members, hasScores } = combinationOf(args, execute, 1, combine, command)
     const isFlat = !hasScores || reply.protocol === 2
     reply.array(hasScores && isFlat ? 2 * members.length : members.length)
-    for (const { member, score } of members) {
+    for (const { element, score } of members) {
       if (!isFlat) reply.array(2)
-      reply.bulk(Buffer.from(member, 'latin1'))
+      reply.bulk(Buffer.from(element, 'latin1'))
       if (hasScores) reply.double(score)
     }
   }
@@ -99,8 +99,8 @@ function stores(combine: Combine, command: string, event: EventCode): AtomicComm
     const { members } = combinationOf(args, execute, 2, combine, command)
     const strings = new ByteWriter()
     writeString(strings, Buffer.from(String(AddOption.InOrder)))
-    for (const { member, score } of members) {
-      writeString(strings, Buffer.from(member, 'latin1'))
+    for (const { element, score } of members) {
+      writeString(strings, Buffer.from(element, 'latin1'))
       writeDouble(strings, score)
     }
     reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), event))

@@ -1,0 +1,134 @@
+/**
+ * Score index: finds the score of an element of a large sorted set. `Collection.scores` is a hashed
+ * sequence with a key and the score for each element.
+ *
+ * A short element is its own key. The key of a long one is abbreviated to its first bytes and its
+ * hash, so that the element is stored only once. Two elements can have the same abbreviation. Its
+ * score therefore counts only if `Collection.items` has the element with this score.
+ */
+import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString } from './item-encoding.ts'
+import { hashOf, type Sequence } from './sequence.ts'
+
+/** Elements of this length or more are abbreviated to it. Higher: faster lookups, more memory. */
+const KEY_BYTES = 24
+const PREFIX_BYTES = KEY_BYTES - 4
+/** The longest item of the index: a key and a double, with their lengths. */
+const MAX_ITEM_BYTES = KEY_BYTES + 10
+/** A scan returns at least one element for so many that it has read. See `scanElements`. */
+const READS_PER_SCANNED = 32
+
+/** See `Collection`. */
+interface SortedSet {
+  readonly buffer: Buffer
+  readonly isLarge: boolean
+  readonly items: Sequence
+  readonly scores: Sequence
+}
+
+const abbreviation = Buffer.alloc(KEY_BYTES)
+const item = ByteWriter.scratch()
+
+/** The result is valid until the next call. */
+function abbreviate(element: Buffer, start: number, end: number): Buffer {
+  copyBytes(element, start, start + PREFIX_BYTES, abbreviation, 0)
+  putUint32(abbreviation, PREFIX_BYTES, hashOf(element, start, end))
+  return abbreviation
+}
+
+/** The most by which the index grows for `items` new items of together `bytes`. */
+export function indexBytesFor(items: number, bytes: number): number {
+  return Math.min(bytes, items * MAX_ITEM_BYTES)
+}
+
+/** Moves `scores` to the score of an element, also in a small sorted set. May move `items`. */
+export function findElement(set: SortedSet, element: Buffer, start: number, end: number): boolean {
+  const { buffer, items, scores } = set
+  if (!set.isLarge || end - start < KEY_BYTES) return scores.find(element, start, end)
+  const key = abbreviate(element, start, end)
+  for (let more = scores.find(key, 0, KEY_BYTES); more; more = scores.findNext(key, 0, KEY_BYTES)) {
+    const score = doubleAt(buffer, scores.keyEnd)
+    const isItem = items.seekInOrder(score, element, start, end)
+    if (isItem && items.hasKey(element, start, end) && doubleAt(buffer, items.keyEnd) === score) return true
+  }
+  return false
+}
+
+/** Moves `items` to the element that `findElement` has just found. */
+export function seekFound(set: SortedSet, element: Buffer, start: number, end: number): void {
+  if (!set.isLarge || end - start < KEY_BYTES)
+    set.items.seekInOrder(doubleAt(set.buffer, set.scores.keyEnd), element, start, end)
+}
+
+export function addToIndex({ scores }: SortedSet, element: Buffer, start: number, end: number, score: number): void {
+  item.reset()
+  if (end - start < KEY_BYTES) writeString(item, element, start, end)
+  else writeString(item, abbreviate(element, start, end))
+  writeDouble(item, score)
+  scores.add(item.buffer, 0, item.length)
+}
+
+/** Adds the elements of encoded items to the index. */
+export function indexElements(set: SortedSet, items: Buffer): void {
+  for (let at = 0; at < items.length; ) {
+    const end = stringEnd(items, at)
+    addToIndex(set, items, contentStart(items, at), end, doubleAt(items, end))
+    at = stringEnd(items, end)
+  }
+}
+
+/** Removes the element at the cursor of `items` from the index. */
+export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
+  const { keyStart, keyEnd } = items
+  if (keyEnd - keyStart < KEY_BYTES) scores.find(buffer, keyStart, keyEnd)
+  else {
+    const key = abbreviate(buffer, keyStart, keyEnd)
+    scores.find(key, 0, KEY_BYTES)
+    while (doubleAt(buffer, scores.keyEnd) !== doubleAt(buffer, keyEnd)) scores.findNext(key, 0, KEY_BYTES)
+  }
+  scores.remove()
+}
+
+/**
+ * `Sequence.scan` for a large sorted set. `visit` gets the sequence that is at the element.
+ *
+ * An abbreviated element is found by reading all elements with its score and its first bytes. If
+ * these are many, the call returns more than `count`, so that a whole scan stays O(n).
+ */
+export function scanElements(set: SortedSet, from: number, count: number, visit: (at: Sequence) => void): number {
+  const { buffer, items, scores } = set
+  /** The position in the index of one element of each group with the same score and prefix. */
+  const groups = new Map<string, number>()
+  let next = from
+  let scanned = 0
+  const scan = (more: number): void => {
+    next = scores.scan(next, more, () => {
+      const { keyStart, keyEnd } = scores
+      scanned++
+      if (keyEnd - keyStart < KEY_BYTES) visit(scores)
+      else groups.set(buffer.toString('latin1', keyStart, keyStart + PREFIX_BYTES) + doubleAt(buffer, keyEnd), keyStart)
+    })
+  }
+  scan(count)
+  let reads = 0
+  for (const at of groups.values()) readGroup(set, at, () => reads++)
+  if (next !== 0 && reads > READS_PER_SCANNED * scanned) scan(reads / READS_PER_SCANNED - scanned)
+  for (const at of groups.values())
+    readGroup(set, at, () => {
+      const hash = hashOf(abbreviate(buffer, items.keyStart, items.keyEnd), 0, KEY_BYTES)
+      if (hash >= from && (next === 0 || hash < next)) visit(items)
+    })
+  return next
+}
+
+/** Moves `items` to each long element with the prefix and the score of the abbreviation at `at`. */
+function readGroup({ buffer, items }: SortedSet, at: number, visit: () => void): void {
+  const score = doubleAt(buffer, at + KEY_BYTES)
+  const end = at + PREFIX_BYTES
+  for (let more = items.seekInOrder(score, buffer, at, end); more; more = items.next()) {
+    const { keyStart, keyEnd } = items
+    if (doubleAt(buffer, keyEnd) !== score) return
+    if (compareBytes(buffer, keyStart, Math.min(keyEnd, keyStart + PREFIX_BYTES), buffer, at, end) !== 0) return
+    if (keyEnd - keyStart >= KEY_BYTES) visit()
+  }
+}
