@@ -15,4 +15,4 @@ export { refusalOf, StreamCommand, StreamRefusal, TrimBy } from './streams/entry
 export { ClaimOption, GroupCommand } from './streams/group-commands.ts'
 export { Groups } from './streams/groups.ts'
 export { Stream } from './streams/stream.ts'
-export { isRandomCommand, isSameCommand, Trial, type TriedCommand } from './trial.ts'
+export { isRandomCommand, isSameCommand, SpeculativeRunner, type TriedCommand } from './speculative-runner.ts'

@@ -11,7 +11,7 @@
  * locks, and sends their changes as deltas.
  */
 
-import { MAX_COLLECTION_BYTES, Trial } from '../../collections/index.ts'
+import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../collections/index.ts'
 import { coalesced, type Timer } from '../../lib/clock.ts'
 import type { ValueOf } from '../../lib/layout.ts'
 import { Entry, isCollection } from '../../model/entry.ts'
@@ -65,7 +65,7 @@ interface Lock {
 export class SlotLocks {
   readonly #context: Context
   readonly #disk: DiskWait
-  readonly #commands = new Trial()
+  readonly #commands = new SpeculativeRunner()
   readonly #found = new Entry()
   /** By the ID of the transaction. */
   readonly #locks = new Map<string, Lock>()

@@ -9,7 +9,7 @@ import {
   ListCommand,
   SetCommand,
   SortedSetCommand,
-  Trial,
+  SpeculativeRunner,
   writeDouble,
   writeString,
 } from '../../src/collections/index.ts'
@@ -17,7 +17,7 @@ import { ByteWriter } from '../../src/lib/bytes.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry } from '../../src/model/entry.ts'
 
-const test = suite('trial')
+const test = suite('speculative runner')
 
 const NO_LIMITS = { isFull: false, maxResultBytes: Number.POSITIVE_INFINITY }
 
@@ -71,10 +71,10 @@ function commandsOf(random: Random): Record<string, (() => Buffer)[]> {
 }
 
 for (const kind of Object.keys(commandsOf(new SeededRandom(1)))) {
-  test(`a trial on a ${kind} changes no byte, and has the results of the real commands`, () => {
+  test(`a speculative execution on a ${kind} changes no byte, and has the results of the real commands`, () => {
     const random = new SeededRandom(7)
     const makers = commandsOf(random)[kind] as [() => Buffer]
-    const [trial, real] = [new Trial(), new CommandRunner()]
+    const [speculative, real] = [new SpeculativeRunner(), new CommandRunner()]
     const first = makers[0]()
     real.run(first, 0, first.length, null)
     let entry = stored(real.collection)
@@ -82,7 +82,7 @@ for (const kind of Object.keys(commandsOf(new SeededRandom(1)))) {
       const pick = (): number => (round < 80 || random.next() < 0.5 ? 0 : randomBelow(random, makers.length))
       const commands = Array.from({ length: 6 }, () => (makers[pick()] as () => Buffer)())
       const before = Buffer.from(entry.value)
-      const tried = trial.tryAll(entry, commands.slice(0, 2), commands.slice(2), NO_LIMITS)
+      const tried = speculative.tryAll(entry, commands.slice(0, 2), commands.slice(2), NO_LIMITS)
       assert.ok(entry.value.equals(before), `round ${round}`)
       const expected = commands.map((command) => {
         const error = real.run(command, 0, command.length, entry)
@@ -96,12 +96,12 @@ for (const kind of Object.keys(commandsOf(new SeededRandom(1)))) {
   })
 }
 
-test('a trial ends with the command that empties the collection, or that reaches the limit for results', () => {
+test('a speculative execution ends with the command that empties the collection, or that reaches the limit for results', () => {
   const [pop, all] = [commandOf(ListCommand.PopLeft, 600), commandOf(ListCommand.Range, 0, -1)]
-  const emptied = new Trial().tryAll(listOf(1000), [], [pop, pop, pop], NO_LIMITS).map((one) => one.emptied)
+  const emptied = new SpeculativeRunner().tryAll(listOf(1000), [], [pop, pop, pop], NO_LIMITS).map((one) => one.emptied)
   assert.deepEqual(emptied, [false, true])
   assert.equal(
-    new Trial().tryAll(listOf(1000), [], [all, all, all], { isFull: false, maxResultBytes: 15_000 }).length,
+    new SpeculativeRunner().tryAll(listOf(1000), [], [all, all, all], { isFull: false, maxResultBytes: 15_000 }).length,
     2,
   )
 })
@@ -112,7 +112,7 @@ test('in a full store, only a command that needs a larger value fails', () => {
   const grown = new CommandRunner()
   const push = commands[0] as Buffer
   grown.run(push, 0, push.length, listOf(5000))
-  const errors = new Trial()
+  const errors = new SpeculativeRunner()
     .tryAll(stored(grown.collection), [], commands, { ...NO_LIMITS, isFull: true })
     .map(({ error }) => error)
   assert.deepEqual(errors, [null, 'OUT_OF_MEMORY'])

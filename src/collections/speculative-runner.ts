@@ -1,5 +1,5 @@
 /**
- * Trial: finds out what commands would return and change, and leaves the collection as it was. The
+ * SpeculativeRunner: finds out what commands would return and change, and leaves the collection as it was. The
  * commands run in place and are undone, so the cost does not depend on the size of the collection.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
@@ -26,7 +26,7 @@ export interface TriedCommand {
   readonly emptied: boolean
 }
 
-export class Trial extends CommandRunner {
+export class SpeculativeRunner extends CommandRunner {
   /** The value after the commands so far. */
   readonly #current = new Entry()
 
