@@ -5,7 +5,7 @@
  * the same limits. Sizes may have a unit. All units are multiples of 1024 as in Redis: `64MiB`,
  * `64Mi` and `64mb` are equal.
  */
-import { MAX_SECRET_BYTES, MAX_KEYS, MIN_SECRET_BYTES, Password, SecretKeys } from '../lib/secret-keys.ts'
+import { MAX_KEYS, MAX_SECRET_BYTES, MIN_SECRET_BYTES, Password, SecretKeys } from '../lib/secret-keys.ts'
 import { ConfigError } from './config-error.ts'
 
 /** A member to contact first. */

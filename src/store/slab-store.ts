@@ -29,8 +29,8 @@ import { MAX_KEY_BYTES } from '../model/entry-codec.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
-import { OWN_BUFFER_BYTES, takeOver } from '../model/own-buffer.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
+import { OWN_BUFFER_BYTES, takeOver } from '../model/own-buffer.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_ENTRIES_PER_TURN, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
@@ -407,7 +407,10 @@ export class SlabStore implements Store {
   }
 
   get roomBytes(): number {
-    return this.#evictor.availableGranules * GRANULE_BYTES - Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
+    return (
+      this.#evictor.availableGranules * GRANULE_BYTES -
+      Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
+    )
   }
 
   bytesFor(entry: Entry): number {
@@ -766,7 +769,9 @@ export class SlabStore implements Store {
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
     const granules = records.granulesFor(entry)
-    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(granules) : this.#blockFor(granules, entry, slot)
+    const block = arena.isOwn(this.#evictor.pinned)
+      ? this.#blockForOwn(granules)
+      : this.#blockFor(granules, entry, slot)
     if (block === 0) return false
     const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
@@ -817,7 +822,8 @@ export class SlabStore implements Store {
     // A deletion may use all of the reserve, so that a full store can always be emptied.
     if (!entry.tombstone) {
       const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
-      if (!(isLarger ? evictor.makeRoom(granules, oldGranules) : evictor.makeRoomInReserve(granules - oldGranules))) return 0
+      if (!(isLarger ? evictor.makeRoom(granules, oldGranules) : evictor.makeRoomInReserve(granules - oldGranules)))
+        return 0
     }
     const old = evictor.pinned
     return this.#indexes.grow(old, slot, granules) ? old : evictor.allocate(granules)
@@ -835,7 +841,8 @@ export class SlabStore implements Store {
     if (granules <= oldGranules && granules > oldGranules * MIN_OWN_USE) return old
     if (granules > oldGranules && !evictor.fits(granules)) return 0
     const { limitGranules } = arena
-    arena.limitGranules = (granules <= oldGranules ? Math.max(limitGranules, arena.takenGranules) : limitGranules) + oldGranules
+    arena.limitGranules =
+      (granules <= oldGranules ? Math.max(limitGranules, arena.takenGranules) : limitGranules) + oldGranules
     let block: number
     if (granules <= oldGranules) block = arena.allocate(granules) || old
     else block = evictor.makeRoom(granules) ? evictor.allocate(granules) : 0

@@ -13,7 +13,7 @@
  * - Any other copy is given up if it does not fit even with some memory above the limit.
  */
 import { coalesced } from '../../lib/clock.ts'
-import { SLOT_ENTRIES_PER_TURN, SLOT_COUNT } from '../../model/slot.ts'
+import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'

@@ -202,7 +202,9 @@ export class Evictor {
   expect(address: number, moreGranules: number, nowMs: number): void {
     const { arena } = this.#indexes
     // The write releases a segment of its own, so only the growth is needed, outside all segments.
-    const granules = arena.isOwn(address) ? Math.max(moreGranules, arena.sharedGranules + 1) : arena.sizeOf(address) + moreGranules
+    const granules = arena.isOwn(address)
+      ? Math.max(moreGranules, arena.sharedGranules + 1)
+      : arena.sizeOf(address) + moreGranules
     // With a margin, so that the block is not prepared again for each slightly higher estimate.
     if (granules > this.#expectedGranules) this.#expectedGranules = granules + (granules >>> 3)
     if (2 * granules > this.#expectedGranules) this.#expectedMs = nowMs
@@ -371,7 +373,9 @@ export class Evictor {
     const { arena, tombstones, volatile } = this.#indexes
     const { scope } = this.#eviction
     if (scope === 'all') return arena.limitGranules
-    return this.freeGranules + this.yieldingGranules + tombstones.granules + (scope === 'volatile' ? volatile.granules : 0)
+    return (
+      this.freeGranules + this.yieldingGranules + tombstones.granules + (scope === 'volatile' ? volatile.granules : 0)
+    )
   }
 
   /** Whether `granules` and the reserve are free once everything evictable is removed. */
@@ -387,7 +391,8 @@ export class Evictor {
     const { arena } = this.#indexes
     const block = this.#prepared
     if (block === 0) return false
-    if (granules > arena.sharedGranules) return arena.isOwn(block) && arena.sizeOf(block) === arena.chargeOf(granules) - 1
+    if (granules > arena.sharedGranules)
+      return arena.isOwn(block) && arena.sizeOf(block) === arena.chargeOf(granules) - 1
     return !arena.isOwn(block) && arena.sizeOf(block) >= granules
   }
 
@@ -453,7 +458,10 @@ export class Evictor {
   /** Whether the free memory is enough for a block. */
   #mayJoin(granules: number): boolean {
     const { arena } = this.#indexes
-    const free = granules > arena.sharedGranules ? arena.spareGranules : Math.max(arena.spareGranules, arena.freeBytes / GRANULE_BYTES)
+    const free =
+      granules > arena.sharedGranules
+        ? arena.spareGranules
+        : Math.max(arena.spareGranules, arena.freeBytes / GRANULE_BYTES)
     return free + this.heldGranules >= arena.chargeOf(granules)
   }
 
@@ -505,7 +513,8 @@ export class Evictor {
   #clearExtent(address: number, granules: number): number {
     const { arena } = this.#indexes
     if (arena.isOwn(address)) return 0
-    if (granules <= arena.sharedGranules) return arena.clear(arena.extentStart(address, false), granules, this.#evacuate)
+    if (granules <= arena.sharedGranules)
+      return arena.clear(arena.extentStart(address, false), granules, this.#evacuate)
     const whole = arena.clear(arena.extentStart(address, true), arena.blockGranulesAt(address), this.#evacuate)
     if (whole !== 0) arena.free(whole)
     return 0

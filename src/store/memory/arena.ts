@@ -17,7 +17,7 @@
  */
 import { type CodeOf, codes } from '../../lib/codes.ts'
 import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
-import { PAGE_GRANULES, Segments, GRANULE_BYTES } from './segments.ts'
+import { GRANULE_BYTES, PAGE_GRANULES, Segments } from './segments.ts'
 
 /**
  * The content of a block, which tells who can move it. A `BlockType.Held` block has none yet.

@@ -78,7 +78,8 @@ export class FreeLists {
     const list = listOf(granules)
     let block = this.#heads[list] as number
     for (let tries = 0; block !== 0 && tries < TRIES; tries++) {
-      if ((this.#segments.wordsOf(block)[this.#segments.wordAt(block)] as number) >>> SIZE_SHIFT >= granules) return block
+      if ((this.#segments.wordsOf(block)[this.#segments.wordAt(block)] as number) >>> SIZE_SHIFT >= granules)
+        return block
       block = this.#segments.wordsOf(block)[this.#segments.wordAt(block) + NEXT] as number
     }
     // All blocks of the following lists are large enough.

@@ -95,7 +95,11 @@ export class Segments {
     this.#provide(address >>> this.shift, words.length >>> 1, buffer)[at] = words[at] as number
   }
 
-  #provide(segment: number, granules: number, buffer: ArrayBufferLike = new ArrayBuffer(granules * GRANULE_BYTES)): Uint32Array {
+  #provide(
+    segment: number,
+    granules: number,
+    buffer: ArrayBufferLike = new ArrayBuffer(granules * GRANULE_BYTES),
+  ): Uint32Array {
     const words = new Uint32Array(buffer, 0, 2 * granules)
     this.words[segment] = words
     this.bytes[segment] = Buffer.from(buffer, 0, granules * GRANULE_BYTES)

@@ -3,8 +3,8 @@ import type { Execute } from '../../../../cache/cache.ts'
 import { Operation } from '../../../../cache/operation.ts'
 import {
   differenceOf,
-  intersectionOf,
   type ElementSource,
+  intersectionOf,
   type ScoredElement,
   SetCommand,
   unionOf,
