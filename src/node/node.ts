@@ -512,11 +512,11 @@ export class Node {
   }
 
   /** Remembers why an entry was removed, and when in stamp time. */
-  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms }: Entry): void {
+  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, isTagInvalidated, ms }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
     const hybrid = this.#hybrid
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
-    if (entry.isTagInvalidated) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
+    if (isTagInvalidated) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
     else if (!tombstone && isExpired) this.#removed.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
     else if (!tombstone) this.#removed.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
     else this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)

@@ -47,7 +47,7 @@ export class FaultBarrier {
   clock(clock: Clock): Clock {
     return {
       now: () => clock.now(),
-      turn: () => clock.cachedNow(),
+      cachedNow: () => clock.cachedNow(),
       wallMs: () => clock.wallMs(),
       after: (ms, callback) => clock.after(ms, this.around(callback)),
       soon: (callback) => clock.soon(this.around(callback)),
