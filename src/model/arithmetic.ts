@@ -12,19 +12,20 @@ import type { Item } from './item.ts'
 
 const MAX_INTEGER = 2n ** 63n - 1n
 const MIN_INTEGER = -(2n ** 63n)
-/** Numbers of up to this length, and their sums, fit into a double. */
+/** Integers with at most this many digits, and the sum of two of them, are exact in a double. */
 const SHORT_DIGITS = 15
 const LONGEST_INTEGER = 20
 
 const MINUS = 0x2d
 const ZERO = 0x30
 
-/** The last sum, and the memory for a short one. */
+/** The reused result of an addition, and the buffer for the text of a short sum. */
 const SUM = new Entry()
 const SHORT_SUM = Buffer.alloc(SHORT_DIGITS + 2)
 
 /**
- * Returns an item whose value is the sum, until the next addition. `stored` is `null` for 0.
+ * Adds two decimal integers. Returns an item whose value is the sum, valid until the next addition.
+ * A `stored` of `null` counts as 0.
  */
 export function addInteger(stored: Item | null, amount: Item): Item | ErrorCode {
   const base = stored === null ? 0 : parseInteger(stored)
@@ -35,7 +36,10 @@ export function addInteger(stored: Item | null, amount: Item): Item | ErrorCode 
   return sum > MAX_INTEGER || sum < MIN_INTEGER ? 'OVERFLOW' : SUM.setValue(Buffer.from(sum.toString()))
 }
 
-/** As strict as Redis: no `+`, no leading zeros, no `-0`, no spaces. */
+/**
+ * Parses an integer as strictly as Redis: no `+`, leading zeros, `-0` or spaces. Returns `null` if
+ * the text is invalid.
+ */
 function parseInteger({ value: text, valueStart: start, valueEnd: end }: Item): number | bigint | null {
   if (end === start || end - start > LONGEST_INTEGER) return null
   const negative = text[start] === MINUS
@@ -67,23 +71,26 @@ function shortText(value: number): Item {
   return SUM.setValue(SHORT_SUM, 0, length)
 }
 
-/** `mantissa` * 2 ^ `exponent`. The mantissa is signed and has at most 64 bits. */
+/**
+ * A floating-point number with the value `mantissa` * 2 ^ `exponent`. The mantissa is signed and
+ * has at most 64 bits.
+ */
 interface Extended {
   readonly mantissa: bigint
   readonly exponent: number
 }
 
 const MANTISSA_BITS = 64
-/** The exponent of the lowest bit, for the smallest and the largest numbers. */
+/** The binary exponent of the lowest mantissa bit in the smallest and in the largest number. */
 const MIN_EXPONENT = -16_445
 const MAX_EXPONENT = 16_383 - 63
-/** Beyond these powers of ten, a number is infinite or zero. */
+/** A number beyond 10 to the power of plus or minus this value is out of range. */
 const MAX_DECIMAL_EXPONENT = 5_000
-/** Digits after the point that Redis prints, without trailing zeros. */
+/** Redis prints this many digits after the decimal point, and then removes trailing zeros. */
 const PRINTED_DIGITS = 17
 const MAX_TEXT = 5 * 1024
 
-/** Like `addInteger`, for fractions. */
+/** Adds two decimal fractions, as INCRBYFLOAT does. The result is valid until the next addition. */
 export function addFloat(stored: Item | null, amount: Item): Item | ErrorCode {
   const base = stored === null ? { mantissa: 0n, exponent: 0 } : parseFloat80(stored.valueBytes())
   const added = parseFloat80(amount.valueBytes())
@@ -122,7 +129,7 @@ function round(numerator: bigint, denominator: bigint, exponent: number): Extend
   if (numerator === 0n) return { mantissa: 0n, exponent: 0 }
   const negative = numerator < 0n
   const magnitude = negative ? -numerator : numerator
-  // One or two bits more than the mantissa, so that the quotient is shifted at most once.
+  // Scale the quotient to one or two bits more than the mantissa. The loop below removes them.
   let shift = MANTISSA_BITS + 1 - (bits(magnitude) - bits(denominator))
   let lowest = exponent - shift
   if (lowest < MIN_EXPONENT) {
@@ -131,7 +138,7 @@ function round(numerator: bigint, denominator: bigint, exponent: number): Extend
   }
   let mantissa = divideToEven(magnitude, denominator, shift)
   while (bits(mantissa) > MANTISSA_BITS) {
-    // Rounds the exact value again, not the rounded one.
+    // Divide again instead of shifting the rounded quotient, which would round twice.
     shift--
     lowest++
     mantissa = divideToEven(magnitude, denominator, shift)

@@ -1,36 +1,40 @@
 /**
  * Atomic unit: the writes of one transaction, script or command at one member. They are made in one
- * synchronous call, and everything that follows the store treats them as one change:
+ * synchronous call, and memory admission, replication and the log treat them as one change:
  *
  * - Memory: the first write decides for all. If it is stored, the others may exceed the limit. If
  *   it finds no memory, the others are refused too.
- * - A replication stream has them in one frame, which a replica applies as a unit of its own.
- * - The log on disk has them in one batch.
+ * - A replication stream sends the writes in one frame, which a replica applies as an atomic unit.
+ * - The log on disk has the writes in one batch.
  *
- * A write outside a unit is a change by itself. Nothing is ever undone.
+ * A write outside an atomic unit is a change by itself. Nothing is ever undone.
  */
 
 /**
  * An atomic unit that has begun to write may exceed the memory limit by this much. Higher: more
- * memory outside the limit. Lower: a unit that extends the largest collection can be cut.
+ * memory outside the limit. Lower: a transaction that extends the largest collection may be stored
+ * only in part.
  */
 export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
 
-/** Whether the writes of a unit get memory. */
+/** Whether the writes of an atomic unit get memory. The result of its first write decides. */
 export type UnitAdmission = 'undecided' | 'admitted' | 'refused'
 
 export class AtomicUnit {
-  /** Must not be modified. A field, because every write reads it. */
+  /** True during `run`. Only this class may set it. It is a field because every write reads it. */
   isOpen = false
   #admission: UnitAdmission = 'undecided'
   readonly #atEnd: (() => void)[] = []
 
-  /** `undecided` outside a unit. */
+  /** The admission of the open atomic unit, or `undecided` if none is open. */
   get admission(): UnitAdmission {
     return this.#admission
   }
 
-  /** Makes the writes of `write` a unit, or a part of the open one. An exception ends it too. */
+  /**
+   * Calls `write` and groups its writes into an atomic unit, or adds them to the one that is open.
+   * The atomic unit also ends if `write` throws.
+   */
   run<T>(admission: UnitAdmission, write: () => T): T {
     if (this.isOpen) return write()
     this.isOpen = true
@@ -44,12 +48,14 @@ export class AtomicUnit {
     }
   }
 
-  /** Notes the result of a write of the open unit. Only the first one counts. */
+  /** Records whether a write of the open atomic unit got memory. Only the first write counts. */
   decide(admission: 'admitted' | 'refused'): void {
     if (this.#admission === 'undecided') this.#admission = admission
   }
 
-  /** Calls `ended` when the open unit ends, once however often it is passed. */
+  /**
+   * Calls `ended` when the open atomic unit ends. A function that is passed twice is called once.
+   */
   atEnd(ended: () => void): void {
     if (!this.#atEnd.includes(ended)) this.#atEnd.push(ended)
   }

@@ -17,7 +17,7 @@ export const FieldAction = codes('FieldAction', {
 })
 export type FieldAction = CodeOf<typeof FieldAction>
 
-/** What happens to a result that has too many bits. */
+/** What BITFIELD does with a result that does not fit into the width of its field. */
 export const Overflow = codes('Overflow', {
   Wrap: 0,
   Saturate: 1,
@@ -29,11 +29,11 @@ export type Overflow = CodeOf<typeof Overflow>
 export interface FieldAccess {
   readonly action: FieldAction
   readonly signed: boolean
-  /** Number of bits. 1 to 64. */
+  /** The number of bits in the field, 1 to 64. */
   readonly width: number
-  /** In bits, below 2^32. */
+  /** The position of the field in the value, in bits. Below 2^32. */
   readonly offset: number
-  /** 64 bits, signed. */
+  /** The signed 64-bit integer to set or add. */
   readonly value: bigint
   readonly overflow: Overflow
 }
@@ -41,7 +41,7 @@ export interface FieldAccess {
 const ENCODED_BYTES = 16
 const SIGNED = 0x80
 
-/** 16 bytes for each: u8 action | u8 overflow | u16 type | u32 offset | i64 value. */
+/** Encodes each access in 16 bytes: u8 action | u8 overflow | u16 type | u32 offset | i64 value. */
 export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
   const writer = new ByteWriter(accesses.length * ENCODED_BYTES)
   for (const { action, signed, width, offset, value, overflow } of accesses) {
@@ -67,7 +67,7 @@ function* decode(encoded: Buffer): Generator<FieldAccess> {
   }
 }
 
-/** The length that the value must have for the writes. 0 if there are none. */
+/** Returns the length in bytes that a value needs for the encoded writes, or 0 if all are reads. */
 export function writtenFieldsEnd(encoded: Buffer): number {
   let end = 0
   for (const { action, offset, width } of decode(encoded)) {
@@ -120,7 +120,7 @@ function readBits(bytes: Buffer, offset: number, width: number): bigint {
   return window >> BigInt(end * 8 - offset - width)
 }
 
-/** The bytes must exist. `value` has `width` bits. */
+/** Writes the `width` bits of `value` at the bit position `offset`. `bytes` must be long enough. */
 function writeBits(bytes: Buffer, offset: number, width: number, value: bigint): void {
   const end = Math.ceil((offset + width) / 8)
   const shift = BigInt(end * 8 - offset - width)

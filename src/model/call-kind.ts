@@ -15,18 +15,25 @@ export const CallKind = {
   /** Offers slots to the receiver. */
   TransferOffer: 4,
   /**
-   * Returns the slots that the receiver accepted in a transfer. It will not accept others later.
+   * Returns the slots that the receiver has accepted in a transfer. After this call, the receiver
+   * accepts no further slots of that transfer.
    */
   TransferStatus: 5,
   /** Returns which copies of the caller may be deleted. */
   MayDeleteCopy: 7,
-  /** Notification: terms that are higher than those the receiver acts on. */
+  /** Notification: tells the receiver of terms that are higher than the ones it uses. */
   Terms: 8,
-  /** Rules for tags that the receiver may have missed. */
+  /** Sends invalidation rules for tags that the receiver may have missed. */
   TagRules: 13,
-  /** Returns which slots the receiver confirms to their primary, and the voters that it knows. */
+  /**
+   * Asks the receiver to confirm the caller as the primary of slots. Returns the confirmed slots
+   * and the voters that the receiver knows.
+   */
   ConfirmSlots: 17,
-  /** Keys that the sender has written in a history that has lost. See `conflicts/conflicts.ts`. */
+  /**
+   * Reports the keys that the sender wrote as a deposed primary, so that the new primary can
+   * resolve the conflicts. See `conflicts/conflicts.ts`.
+   */
   ConflictingKeys: 18,
 
   // Requests that are forwarded to the primary of their slot, by `cache/remote/`.
@@ -64,12 +71,12 @@ export const CallKind = {
 
   // Observability. The bodies are JSON.
 
-  /** Returns the figures, events and copies of the receiver. */
+  /** Returns the receiver's statistics, recent events and the state of its copies. */
   Monitor: 45,
-  /** Returns the `MemberTop` of the receiver. */
+  /** Returns the receiver's hot keys and memory statistics, as a `MemberTop`. */
   Top: 46,
 
-  // Between the RESP servers, see `Cluster.ask`. Each layout is next to its handler.
+  // Calls between the RESP servers, made with `Cluster.ask`. Each layout is next to its handler.
 
   /** Returns the number of subscribers of channels. */
   Subscribers: 50,
@@ -81,7 +88,10 @@ export const CallKind = {
   LoadedScripts: 53,
   /** Executes the receiver's part of a command such as CLIENT LIST. */
   CommandPart: 54,
-  /** Begins or ends the time in which the subscribers of a stopping member connect again. */
+  /**
+   * Begins or ends holding back published messages while the subscribers of a stopping member
+   * reconnect.
+   */
   HoldMessages: 55,
   /** Returns the number of all subscriptions. */
   Subscriptions: 56,
@@ -90,12 +100,12 @@ export const CallKind = {
   /** Invalidations of CLIENT TRACKING for connections of the receiver. */
   Invalidations: 62,
 
-  // Node.
+  // Calls of `node/`.
 
-  /** Returns whether the receiver suspects a process, or takes it for dead. */
+  /** Returns whether the receiver considers a given member suspect or dead. */
   IsMissing: 58,
 
-  // Transport.
+  // Calls of `transport/`.
 
   /** The receiver forwards the contained call to a third member. */
   Relay: 60,

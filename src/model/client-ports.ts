@@ -5,11 +5,11 @@
 export interface ProtocolPorts {
   readonly http: number
   readonly resp: number
-  /** RESP for cluster clients: see protocols/commands/execute/redirects.ts. */
+  /** The RESP port for Redis Cluster clients: see protocols/resp/execute/redirects.ts. */
   readonly cluster: number
   readonly text: number
   readonly grpc: number
 }
 
-/** The ports are not known yet. */
+/** The placeholder for a member whose ports are not known yet. */
 export const NO_PORTS: ProtocolPorts = { http: 0, resp: 0, cluster: 0, text: 0, grpc: 0 }

@@ -1,5 +1,6 @@
 /**
- * Encoding of a delta, for replicas and the log on disk. It follows the entry without its value:
+ * Encoding of a delta, for replicas and the log on disk. The delta follows an entry that is encoded
+ * without its value:
  *
  *     stamp and text writer of the previous version | u32 length | command
  */
@@ -11,7 +12,7 @@ export function encodeDelta(writer: ByteWriter, delta: Delta): void {
   encodeStamp(writer, delta).text(delta.writer).block(delta.command, delta.start, delta.end)
 }
 
-/** The command is valid as long as the bytes of the reader. Throws `MalformedError`. */
+/** Decodes a delta, whose command refers to the bytes of the reader. Throws `MalformedError`. */
 export function decodeDelta(reader: ByteReader, into: Delta): Delta {
   const { ms, counter } = decodeStamp(reader)
   const writer = reader.text()

@@ -1,23 +1,26 @@
 /**
- * Delta: how the value of an entry follows from its previous version. Replicas that have this
- * version execute the command and do not need the whole value.
+ * Delta: the command that turns the previous version of a value into the new one. A replica that
+ * has the previous version executes the command, and does not need the whole value.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Version } from './version.ts'
 
-/** Replicas get smaller values as a whole. */
+/** A value below this size is replicated whole, and not as a delta. */
 export const MIN_DELTA_BYTES = 256
 
 export class Delta implements Version {
-  /** The previous version. */
+  /** The version of the value to which the command applies. */
   ms = 0
   counter = 0
   writer = ''
-  /** A command of `collections/runner.ts` in `command[start, end)`. */
+  /** The encoded command (`collections/runner.ts`) is `command[start, end)`. */
   command: Buffer = NO_BYTES
   start = 0
   end = 0
-  /** For the store, and not sent: the value will probably grow by this much soon. */
+  /**
+   * A hint for the local store that the value will probably soon grow by this many bytes. Not sent
+   * to replicas.
+   */
   growthBytes = 0
 
   set({ ms, counter, writer }: Version, command: Buffer, start: number, end: number): this {

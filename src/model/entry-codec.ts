@@ -15,16 +15,16 @@ import { decodeTags, encodeTags } from './tags.ts'
 
 const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
-/** Three bits for the `ValueKind`. */
+/** Three bits of the flags byte hold the `ValueKind`. */
 const KIND_SHIFT = 4
 const KIND_BITS = 7 << KIND_SHIFT
 const FLAG_TAGS = 128
 
 const STAMP_BYTES = 8
 const EXPIRY_BYTES = 6
-/** Length of the value. */
+/** The size of the field with the length of the value. */
 const LENGTH_BYTES = 4
-/** Flags, stamp, and the lengths of the writer, the key and the value. */
+/** The size of the flags, the stamp, and the length fields of writer, key and value. */
 const FIXED_BYTES = 1 + STAMP_BYTES + 1 + 2 + LENGTH_BYTES
 const MAX_NAME_BYTES = 255
 export const MAX_KEY_BYTES = 0xffff

@@ -1,10 +1,10 @@
 /**
- * Entry handle: the result of a lookup, for a later write to the same key. Only the store uses its
- * content, except for the stamp. It is valid until the store changes. The store then looks the key
- * up again.
+ * Entry handle: caches the result of a lookup, so that a following write to the same key needs no
+ * second one. Callers read only the stamp and `live`. If the store has changed in between, it
+ * ignores the handle and looks the key up again.
  */
 export class EntryHandle {
-  /** The stamp of the existing entry, if it was requested. */
+  /** The stamp of the existing entry. Only `Store.handleAt` sets it. */
   ms = 0
   counter = 0
   /** Whether the entry is neither deleted nor expired. */

@@ -1,7 +1,7 @@
 /**
- * Entry: one key with its value, version and expiry. It refers to bytes that somebody else owns.
- * The store and decoders fill an entry, and the receiver reads it before the next call. One object
- * is reused, so that requests allocate none.
+ * Entry: one key with its value, version and expiry. An entry does not own its bytes. The store or
+ * a decoder fills it, and the caller reads it before the next call. Entry objects are reused, so
+ * that requests allocate none.
  */
 import { copyBytes } from '../lib/bytes.ts'
 import { garbage } from '../lib/garbage.ts'
@@ -12,7 +12,10 @@ export { isCollection, ValueKind } from './item.ts'
 
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
-/** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
+/**
+ * `expiresAtMs` of an entry whose tag was invalidated. This time is long past, so the entry counts
+ * as expired.
+ */
 const TAG_INVALIDATED = 1
 
 export class Entry extends Item {
@@ -20,11 +23,12 @@ export class Entry extends Item {
   tombstone = false
   /** Expiry in ms since 1970, or `NEVER` (0). */
   expiresAtMs: number = NEVER
-  /**
-   * What observers are told of this write. Neither stored nor encoded.
-   */
+  /** The key event that listeners get for this write. Neither stored nor encoded. */
   event: EventBits = 0
-  /** The client that has written it, if that client does not want to be told. Not stored either. */
+  /**
+   * The client that made this write, if it wants no notification of its own changes. Otherwise
+   * empty. Not stored.
+   */
   origin = ''
 
   /** An independent copy that owns its bytes, optionally without the value and its tags. */
@@ -34,7 +38,10 @@ export class Entry extends Item {
     return withValue ? copy.setValue(Buffer.from(this.valueBytes())).copyTags(this) : copy
   }
 
-  /** A copy without tags in `buffer`, which must have room. Allocates nothing. */
+  /**
+   * Copies the entry without its tags into `copy`, with key and value in `buffer`, which must have
+   * room. Allocates nothing.
+   */
   copyTo(copy: Entry, buffer: Buffer): Entry {
     const keyBytes = this.keyEnd - this.keyStart
     copyBytes(this.key, this.keyStart, this.keyEnd, buffer, 0)
@@ -63,7 +70,7 @@ export class Entry extends Item {
     return this
   }
 
-  /** Neither deleted nor expired at `nowMs` (since 1970). */
+  /** Whether the entry is neither deleted nor expired at `nowMs` (since 1970). */
   isLive(nowMs: number): boolean {
     return !this.tombstone && !this.isExpired(nowMs)
   }

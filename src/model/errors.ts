@@ -13,11 +13,11 @@ export interface ErrorRow {
   /** gRPC status code (google.rpc.Code). */
   readonly grpc: number
   /**
-   * Whether the request has changed anything. `maybe`: the response was lost. `yes`: it was
-   * executed, but something else failed.
+   * Whether the failed request has changed anything. `maybe`: the response was lost. `yes`: the
+   * request was executed, but a later step failed.
    */
   readonly touched: 'no' | 'maybe' | 'yes'
-  /** The meaning, for the documentation. */
+  /** The description of the error in the generated documentation. */
   readonly meaning: string
 }
 
@@ -151,7 +151,8 @@ export const ERRORS = {
     'no',
     'No member could execute the request in time. It was not executed.',
   ),
-  // Has its own code over RESP and gRPC, because clients would repeat the request after TRY_AGAIN.
+  // This error has its own code in RESP and gRPC. After TRY_AGAIN, clients would repeat a request
+  // that may not be idempotent.
   OUTCOME_UNKNOWN: row(
     503,
     'OUTCOMEUNKNOWN',
@@ -229,7 +230,10 @@ export type ErrorCode = keyof typeof ERRORS
 
 export class CacheError extends Error {
   readonly code: ErrorCode
-  /** The message without text of the client. The refusal log shows it to other users. */
+  /**
+   * The message without any text that the client has sent, because the refusal log shows it to
+   * other users.
+   */
   readonly reason: string
 
   constructor(code: ErrorCode, message: string, options?: { readonly cause?: unknown; readonly reason?: string }) {
@@ -239,7 +243,10 @@ export class CacheError extends Error {
     this.reason = options?.reason ?? message
   }
 
-  /** An error whose message quotes text of the client. `describe` gets it with its quotes. */
+  /**
+   * Creates an error whose message quotes text from the client. `describe` builds the message
+   * around the quoted text. In `reason`, the text is left out.
+   */
   static quoting(code: ErrorCode, text: string, describe: (quoted: string) => string): CacheError {
     return new CacheError(code, describe(JSON.stringify(text)), { reason: describe('"…"') })
   }
@@ -263,7 +270,7 @@ export function mapDone<A, B>(done: Done<B>, convert: (value: A) => B): Done<A> 
   return (error, value) => (error === null ? done(null, convert(value)) : done(error, null))
 }
 
-/** The code in HTTP bodies: `key_not_found`. */
+/** Returns the form of an error code that HTTP bodies use, such as `key_not_found`. */
 export function publicCode(code: ErrorCode): string {
   return code.toLowerCase()
 }

@@ -2,23 +2,29 @@
  * Hybrid logical clock (Kulkarni et al., 2014) for all versions, terms and expiry times of one
  * member.
  *
- * It has two times. Both are monotonic time plus an offset, so changes of the wall clock have no
- * direct effect.
+ * The clock keeps two times. Both are monotonic time plus an offset, so changes of the wall clock
+ * have no direct effect.
  *
  * - Physical time follows cluster time (`cluster-time.ts`), and decides about expiry.
  * - Stamp time is the time of new stamps. Usually it is physical time. But it does not step back,
  *   and it jumps to any stamp that is more than `MAX_LEAD_MS` ahead. So it is the same on members
- *   that hear each other, and the difference of two stamps is never much less than the time between
- *   them. Positions of copies and invalidation rules rely on that.
+ *   that exchange messages, and the difference of two stamps is never much less than the time
+ *   between them. Positions of copies and invalidation rules rely on that.
  */
 import type { Clock } from '../lib/clock.ts'
 import { MAX_COUNTER, type Stamp } from './version.ts'
 
-/** How far new stamps can be ahead of stamp time, in ms. Meanwhile only their counter rises. */
+/**
+ * The maximum by which new stamps can be ahead of stamp time. While they are ahead, only their
+ * counter rises.
+ */
 export const MAX_LEAD_MS = 500
 /** The largest difference between the clocks of two synchronized members. */
 export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
-/** No clock is wrong by a hundred years. Following such a stamp could use up all 48 bits. */
+/**
+ * The clock ignores stamps that are more than a hundred years ahead. Following them could overflow
+ * the 48 bits of a stamp.
+ */
 const MAX_JUMP_MS = 100 * 365 * 86_400_000
 
 export class HybridClock {
@@ -26,9 +32,12 @@ export class HybridClock {
   settled = true
   readonly #clock: Clock
   #offsetMs: number
-  /** Physical time after a small step back, until the clock has reached it again. */
+  /** After a small step back, physical time stands still at this value until it has caught up. */
   #heldMs = 0
-  /** Stamp time is not below monotonic time plus this. */
+  /**
+   * A lower bound for stamp time, as an offset from monotonic time. Set when stamp time jumps ahead
+   * of physical time.
+   */
   #leadingOffsetMs = Number.NEGATIVE_INFINITY
   readonly #last = { ms: 0, counter: 0 }
 
@@ -37,7 +46,7 @@ export class HybridClock {
     this.#offsetMs = clock.wallMs() - clock.now()
   }
 
-  /** Milliseconds since 1970 by this clock. Expiry is compared with it. */
+  /** Returns physical time, in ms since 1970. Expiry times are compared with it. */
   physicalMs(): number {
     const ms = Math.floor(this.#clock.cachedNow() + this.#offsetMs)
     return ms > this.#heldMs ? ms : this.#heldMs
@@ -62,22 +71,22 @@ export class HybridClock {
   }
 
   /**
-   * The time for a forwarded request. The receiver passes it (`pass`), so the writes of the request
-   * get later versions. 1 until the clock has settled.
+   * Returns the stamp time to send with a forwarded request, or 1 until the clock has settled. The
+   * receiver calls `pass` with it, so that the request's writes get later versions.
    */
   sentMs(): number {
     return this.settled ? this.stampMs() : 1
   }
 
-  /** Moves the clock above all stamps with these milliseconds. */
+  /** Advances the clock, so that new stamps are above all stamps of the millisecond `ms`. */
   pass(ms: number): void {
     if (ms >= this.#last.ms) this.observe({ ms, counter: MAX_COUNTER })
   }
 
   /**
    * Sets the offset between physical and monotonic time. After a step back of up to `MAX_LEAD_MS`,
-   * the clock waits, so that expired entries stay expired. A longer step has effect at once, but
-   * not on stamp time.
+   * physical time stands still, so that expired entries stay expired. A longer step back changes
+   * physical time at once. Stamp time never follows it.
    */
   follow(offsetMs: number): void {
     if (offsetMs === this.#offsetMs) return
@@ -90,15 +99,18 @@ export class HybridClock {
   }
 
   /**
-   * The last stamp, or stamp time if that is later and the clock has settled. All later stamps are
-   * above it.
+   * Returns a lower bound for all future stamps: the last stamp, or stamp time if that is later and
+   * the clock has settled.
    */
   current(): Stamp {
     const ms = this.settled ? this.stampMs() : 0
     return ms > this.#last.ms ? { ms, counter: 0 } : { ...this.#last }
   }
 
-  /** The highest stamp that this clock has created or observed. Changes with the clock. */
+  /**
+   * The highest stamp that this clock has created or observed. The clock keeps mutating the
+   * returned object.
+   */
   get last(): Stamp {
     return this.#last
   }
@@ -127,7 +139,10 @@ export class HybridClock {
     if (replaced !== null) raiseAbove(target, replaced)
   }
 
-  /** Writes the stamp `ms`, or the next one above `floor` and `replaced`. */
+  /**
+   * Writes a stamp of the millisecond `ms` into `target`, and raises it above `floor` and
+   * `replaced` if necessary. Does not advance the clock.
+   */
   stampAt(ms: number, target: { ms: number; counter: number }, floor: Stamp, replaced: Stamp | null): void {
     target.ms = ms
     target.counter = 0
@@ -162,7 +177,7 @@ export class HybridClock {
   }
 }
 
-/** Changes `stamp` to the next one after `floor`, unless it is above it. */
+/** Raises `stamp` to the successor of `floor`, unless `stamp` is already above `floor`. */
 export function raiseAbove(stamp: { ms: number; counter: number }, floor: Stamp): void {
   if (stamp.ms > floor.ms || (stamp.ms === floor.ms && stamp.counter > floor.counter)) return
   const full = floor.counter >= MAX_COUNTER

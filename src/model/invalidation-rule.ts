@@ -7,24 +7,27 @@ import { decodeStamp, encodeStamp } from './stamp-codec.ts'
 import { DATABASES } from './stored-key.ts'
 import type { Stamp } from './version.ts'
 
-/** Members send each other all rules, so prefixes are short. */
+/** The longest prefix of a rule. It is short because members send each other all their rules. */
 export const MAX_RULE_PREFIX_BYTES = 256
 /**
- * No member forgets a rule for a prefix earlier, because older entries may still arrive in a
- * replication stream. A member that learns a rule passes it on if it is younger. Above
+ * The minimum lifetime of a rule for a prefix, because entries that it covers may still arrive in a
+ * replication stream. A member passes on a rule that is younger than this. Must be above
  * `PRIMARY_SILENCE_MS`.
  */
 export const MIN_RULE_MS = 10_000
-/** Usual lifetime of a rule for a prefix or a tag. A member that was away so long still gets it. */
+/**
+ * The usual lifetime of a rule for a prefix or a tag. A member that was unreachable for less than
+ * this time still learns the rule.
+ */
 export const RULE_MS = 15 * 60_000
 
-/** For all keys of a database. */
+/** A rule that invalidates all keys of a database. */
 export interface DatabaseRule extends Stamp {
   readonly scope: 'database'
   readonly database: number
 }
 
-/** For all stored keys with a prefix, which is not empty. */
+/** A rule that invalidates all stored keys with a prefix. The prefix is not empty. */
 export interface PrefixRule extends Stamp {
   readonly scope: 'prefix'
   readonly prefix: Buffer
@@ -40,7 +43,7 @@ export function encodeRule(writer: ByteWriter, rule: InvalidationRule): ByteWrit
   return rule.scope === 'database' ? writer.u8(DATABASE).u8(rule.database) : writer.u8(PREFIX).block(rule.prefix)
 }
 
-/** The rule owns its bytes. Throws a `MalformedError`. */
+/** Decodes a rule and copies its prefix out of the reader. Throws a `MalformedError`. */
 export function decodeRule(reader: ByteReader): InvalidationRule {
   const { ms, counter } = decodeStamp(reader)
   const scope = reader.u8()

@@ -1,6 +1,6 @@
 /**
- * Item: a key, a value and a version, the common part of `Entry` and `Operation`. It refers to
- * bytes that somebody else owns, and is reused.
+ * Item: a key, a value and a version, the common part of `Entry` and `Operation`. An item refers to
+ * bytes that it does not own, and is reused.
  */
 
 import { NO_BYTES } from '../lib/bytes.ts'
@@ -10,7 +10,10 @@ import { type CodeOf, codes } from '../lib/codes.ts'
 export const ValueKind = codes('ValueKind', {
   String: 0,
   Json: 1,
-  /** Collections. `collections/collection.ts` describes their values. */
+  /**
+   * This kind and the following ones are collections. `collections/collection.ts` describes their
+   * format.
+   */
   List: 2,
   Set: 3,
   Hash: 4,
@@ -43,14 +46,14 @@ export abstract class Item {
   counter = 0
   writer = ''
   /**
-   * A list of `tags.ts`. If its length is 0, the buffer is left over from another use and may have
-   * been freed. Collections and tombstones have none.
+   * The tags, encoded as in `tags.ts`. If `tagsLength` is 0, the buffer is left over from an
+   * earlier use and may have been freed. Collections and tombstones have no tags.
    */
   tags: Buffer = NO_BYTES
   tagsStart = 0
   tagsLength = 0
 
-  /** Size of key, value and tags. */
+  /** The size of key, value and tags together. */
   get bytes(): number {
     return this.keyEnd - this.keyStart + this.valueEnd - this.valueStart + this.tagsLength
   }
@@ -76,7 +79,7 @@ export abstract class Item {
     return this
   }
 
-  /** Sets the tags to a copy of those of an item, which may be this one. */
+  /** Sets the tags to a copy of the tags of `item`, which may be this item itself. */
   copyTags(item: Item): this {
     return this.setTags(item.copyOfTags())
   }
@@ -93,7 +96,7 @@ export abstract class Item {
     return this
   }
 
-  /** A view, valid as long as the bytes. */
+  /** Returns the key as a view, without a copy. */
   keyBytes(): Buffer {
     return this.key.subarray(this.keyStart, this.keyEnd)
   }

@@ -10,34 +10,38 @@ import { type BitsOf, type CodeOf, codes, tableOf } from '../lib/codes.ts'
 export interface KeyEvent {
   /** `expire`: the time to live has ended. `evict`: the entry was removed to free memory. */
   readonly cause: 'set' | 'delete' | 'expire' | 'evict'
-  /** Empty if the change is no act of a client, as when an invalidated tag removes the key. */
+  /**
+   * The keyspace notifications to publish. Empty for changes that have none, such as the removal of
+   * a key whose tag was invalidated.
+   */
   readonly notifications: readonly Notification[]
   /** The key did not exist before. */
   readonly isNew: boolean
 }
 
 interface Notification {
-  /** The flag of `notify-keyspace-events` that selects it. */
+  /** The flag of `notify-keyspace-events` that enables this notification. */
   readonly flag: string
   readonly name: string
 }
 
 /**
- * Hears of changes of keys. The methods are called while an entry is written or removed, so they
- * must not use the cache: do that in a later turn of the event loop (`Clock.soon`).
+ * A listener for changes of keys. Its methods are called while an entry is written or removed, so
+ * they must not use the cache. Defer such work with `Clock.soon`.
  */
 export interface ChangeListener {
   /**
-   * A key was written or removed, by a client of any member or because it has expired or was
-   * evicted. Called once for each change. `key` is a latin1 string. `origin` is that of the
-   * operation, or empty.
+   * A key was written or removed, by a client of any member or by expiry or eviction. Called once
+   * for each change. `key` is a latin1 string. `origin` names a writing client that wants no
+   * notification of its own changes, or is empty.
    */
   changed(key: string, database: number, event: KeyEvent, origin: string): void
-  /** Older entries of all keys with a prefix were removed. Each member reports this once. */
+  /** The keys with a prefix were invalidated. Each member reports an invalidation once. */
   invalidated(prefix: string, database: number): void
   /**
-   * Any key may have changed: after a flush, after a change of the owner of a slot, and when
-   * changes may have been missed. While a member is not heard, this is called once a second.
+   * Any key may have changed. Called after a flush, after a slot has changed its owner, and when
+   * changes may have been missed. While the changes of some member do not arrive, this is called
+   * once a second.
    */
   reset(): void
 }
@@ -105,19 +109,22 @@ export const EventCode = codes('EventCode', {
   StreamDestroyGroup: 58,
   StreamCreateConsumer: 59,
   StreamDeleteConsumer: 60,
-  /** Only pending entries and the times of consumers have changed. */
+  /** Only the pending entries and consumer times of a stream's group have changed. */
   StreamDelivery: 61,
-  /** The key is a prefix, and older entries of all keys with it were removed. */
+  /** The key of this event is a prefix. All keys with that prefix were invalidated. */
   Invalidated: 127,
 })
 export type EventCode = CodeOf<typeof EventCode>
 
-/** Added to the number of an event whose key did not exist before. */
+/** The bit that is set in an event code if the key did not exist before. */
 export const EVENT_NEW_KEY = 0x80
 /** An `EventCode`, with or without `EVENT_NEW_KEY`. */
 export type EventBits = BitsOf<'EventCode'>
 
-/** A notification is a flag and a name. */
+/**
+ * The events by code. In a string such as `gdel`, the first character is the flag of
+ * `notify-keyspace-events`, and the rest is the name of the notification.
+ */
 const EVENTS = tableOf(EventCode, {
   PlainSet: event('set'),
   PlainDelete: event('delete'),
@@ -185,7 +192,10 @@ const EVENTS = tableOf(EventCode, {
 })
 const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })
 
-/** An event of a later release counts as `EventCode.PlainSet`. */
+/**
+ * Returns the event for a code. An unknown code, from a later release, counts as
+ * `EventCode.PlainSet`.
+ */
 export function keyEvent(number: EventBits): KeyEvent {
   const events = number < EVENT_NEW_KEY ? EVENTS : NEW_KEY_EVENTS
   return events[number & (EVENT_NEW_KEY - 1)] ?? (events[EventCode.PlainSet] as KeyEvent)

@@ -1,5 +1,6 @@
 /**
- * Key sampler: picks some of the keys that pass a hot path. Any other key costs one decrement.
+ * Key sampler: picks some of the keys that pass a hot path. A key that is not picked costs one
+ * decrement.
  *
  * After `restart`, the first 32 keys are all picked. The mean gap then doubles with every 32
  * samples, so a million keys give about 480 samples. Gaps are random, because every n-th key of a
@@ -11,7 +12,10 @@ import type { Random } from '../lib/random.ts'
 type Listener = (key: Buffer, count: number) => void
 
 const SAMPLES_PER_DOUBLING = 32
-/** The gap without a listener. Small enough for an unboxed integer. */
+/**
+ * The number of keys between two samples while there is no listener. Small enough for an unboxed
+ * integer in V8.
+ */
 const IDLE_GAP = 1_000_000_000
 
 export class KeySampler {
@@ -29,7 +33,10 @@ export class KeySampler {
     if (--this.#left === 0) this.#pick(key, start, end)
   }
 
-  /** Picks every key again. Returns the number of keys since the last sample. */
+  /**
+   * Starts over with sampling every key. Returns the number of keys that have passed since the last
+   * sample.
+   */
   restart(): number {
     const unreported = this.#gap - this.#left
     this.#samples = 0

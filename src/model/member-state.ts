@@ -1,8 +1,8 @@
 /** The states of a member in SWIM (Das, Gupta and Motivala, 2002). */
 
 /**
- * `left`: stopped in order. `dead`: declared dead by gossip, or its pod was deleted. Both are kept,
- * so that late updates cannot revive the member.
+ * `left`: shut down gracefully. `dead`: declared dead by gossip, or its pod was deleted. Members in
+ * both states stay in the member list, so that late gossip cannot revive them.
  */
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 

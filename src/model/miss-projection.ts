@@ -1,13 +1,21 @@
-/** Miss projection: the recent misses of a store, and those with more memory. */
+/**
+ * Miss projection: the recent misses of a store, and an estimate of its misses with more memory.
+ */
 
-/** The sizes, as multiples of the present memory. */
+/** The memory sizes for which misses are estimated, as multiples of the current size. */
 export const MEMORY_FACTORS: readonly number[] = [1.5, 2, 4]
 
-/** Counts of a recent window. They are not whole numbers, because older reads have less weight. */
+/**
+ * The reads and misses of a recent time window. The counts have fractions, because older reads have
+ * less weight.
+ */
 export interface MissProjection {
   readonly reads: number
   readonly misses: number
-  /** The misses for each of `MEMORY_FACTORS`. `null` while too few entries were evicted. */
+  /**
+   * The estimated misses for each of `MEMORY_FACTORS`. `null` until enough entries were evicted for
+   * an estimate.
+   */
   readonly projected: readonly (number | null)[]
   /** The length of the window. */
   readonly forMs: number

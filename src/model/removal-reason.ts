@@ -1,10 +1,13 @@
 /** Removals: when and why a key was removed. `EXPLAIN` and the metric of misses report them. */
 
-/** `conflict`: the losing side of a partition, or a deposed primary, has written the key. */
+/**
+ * The reasons why a key was removed. `conflict`: the key was written by a deposed primary, for
+ * example on the losing side of a partition.
+ */
 export const REMOVAL_REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'flushed', 'lost', 'conflict'] as const
 export type RemovalReason = (typeof REMOVAL_REASONS)[number]
 
-/** `unknown`: the key was never written, or its removal is forgotten. */
+/** The reasons for a miss. `unknown`: the key was never written, or its removal is forgotten. */
 export const MISS_REASONS = [...REMOVAL_REASONS, 'unknown'] as const
 export type MissReason = (typeof MISS_REASONS)[number]
 export const NO_MISSES = Object.fromEntries(MISS_REASONS.map((reason) => [reason, 0])) as Readonly<
@@ -13,17 +16,18 @@ export const NO_MISSES = Object.fromEntries(MISS_REASONS.map((reason) => [reason
 
 /** The last removal of a key. */
 export interface Removal {
-  /** `null`: the key was not removed after `ms`. */
+  /** Why the key was removed. `null` means that no removal has happened since `ms`. */
   readonly reason: RemovalReason | null
-  /** In ms since 1970. Up to `PRECISION_MS` too early. */
+  /** The time of the removal in ms since 1970. It may be up to `PRECISION_MS` too early. */
   readonly ms: number
 }
 
 export const PRECISION_MS = 1000
 
 /**
- * The better of two explanations: the later removal. A flush or a lost slot says nothing about one
- * key, so it must be clearly later than a record of that key.
+ * Returns the removal that explains a missing key better, usually the later one. A flush or a lost
+ * slot does not prove that the key existed, so it wins only if it is later by more than
+ * `PRECISION_MS`.
  */
 export function laterRemoval(a: Removal, b: Removal): Removal {
   if ((a.reason === null) !== (b.reason === null)) return a.reason === null ? b : a

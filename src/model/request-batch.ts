@@ -8,9 +8,9 @@
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 
-/** The data for this many requests fits into the first cache of a processor. */
+/** The default number of requests in a batch. Their data fits into the L1 cache of a processor. */
 export const BATCH_CAPACITY = 32
-/** For requests that must be executed together. */
+/** The capacity limit for requests that must be executed in a single batch. */
 export const MAX_BATCH_CAPACITY = 1024
 /** `valueStart` of a read. */
 export const NO_VALUE = -1
@@ -18,20 +18,20 @@ export const NO_VALUE = -1
 export class RequestBatch {
   buffer: Buffer = NO_BYTES
   count = 0
-  /** By request: positions of the key and the value. A read has no value. */
+  /** The positions of each request's key and value in `buffer`. A read has no value. */
   readonly keyStart: Int32Array
   readonly keyEnd: Int32Array
   readonly valueStart: Int32Array
   readonly valueEnd: Int32Array
-  /** By request: the position after it. */
+  /** The end of each request in `buffer`. */
   readonly end: Int32Array
   readonly slot: Uint16Array
-  /** The result of the lookup. See `EntryHandle`. */
+  /** The hash of each key and the address of its entry, which `Store.lookUpBatch` fills in. */
   readonly hash: Uint32Array
   readonly address: Uint32Array
   revision = -1
 
-  /** `capacity` is at most `MAX_BATCH_CAPACITY`. */
+  /** `capacity` is the number of requests, at most `MAX_BATCH_CAPACITY`. */
   constructor(capacity: number = BATCH_CAPACITY) {
     this.keyStart = new Int32Array(capacity)
     this.keyEnd = new Int32Array(capacity)

@@ -1,23 +1,27 @@
 /**
  * Slot ranges: consecutive slots in the same state.
  *
- * Neighbouring slots usually have the same owner and replicas. So a review decides once for each
- * range, and only compares the other slots. That matters most while members change: V8 then meets new
- * branches and discards its optimized code, and a decision for each slot takes 10 ms and more.
+ * Neighbouring slots usually have the same owner and replicas. So code that reviews all slots
+ * decides once for each range, and only compares the other slots with the first. That matters most
+ * while members join or leave: V8 then meets new branches and discards its optimized code, and a
+ * decision for each slot takes 10 ms and more.
  */
 import { SLOT_COUNT } from './slot.ts'
 import { SlotSet } from './slot-set.ts'
 
-/** Bounds the comparisons that are wasted if one state is constant and another one alternates. */
+/**
+ * The longest range. Without a limit, a constant property would be scanned to its end again for
+ * each short range of another property.
+ */
 const MAX_RANGE_SLOTS = 128
 
 /**
- * Returns the end of the range that begins at `from`: above `from`, and at most `to`. It must cover
- * all state that the decision about the range reads.
+ * Returns the end of the range of slots that begins at `from`: above `from`, and at most `to`. All
+ * state that the caller's decision reads must be equal within the range.
  */
 export type RangeEnd = (from: number, to: number) => number
 
-/** The first slot after `from` with another value, or `to`. */
+/** Returns the first slot after `from` whose value differs from that of `from`, or `to`. */
 export function sameUntil(bySlot: readonly (object | string | null)[], from: number, to: number): number {
   const value = bySlot[from]
   let end = from + 1
@@ -25,7 +29,9 @@ export function sameUntil(bySlot: readonly (object | string | null)[], from: num
   return end
 }
 
-/** The same for numbers. One function for all kinds of arrays would be megamorphic. */
+/**
+ * `sameUntil` for typed arrays. One function for all kinds of arrays would be megamorphic in V8.
+ */
 export function sameNumberUntil(bySlot: Uint8Array | Uint32Array | Float64Array, from: number, to: number): number {
   const value = bySlot[from]
   let end = from + 1
@@ -33,7 +39,9 @@ export function sameNumberUntil(bySlot: Uint8Array | Uint32Array | Float64Array,
   return end
 }
 
-/** Calls `visit` for each range `[from, to)` in ascending order. It must not change `slots`. */
+/**
+ * Calls `visit` for each range `[from, to)` in ascending order. `visit` must not change `slots`.
+ */
 export function forEachRange(slots: SlotSet, endOf: RangeEnd, visit: (from: number, to: number) => void): void {
   for (let from = slots.next(0); from < SLOT_COUNT; ) {
     const to = endOf(from, slots.sameUntil(from, Math.min(from + MAX_RANGE_SLOTS, SLOT_COUNT)))
@@ -42,7 +50,7 @@ export function forEachRange(slots: SlotSet, endOf: RangeEnd, visit: (from: numb
   }
 }
 
-/** A new set with the ranges whose first slot is accepted. */
+/** Returns a new set with all ranges of `slots` for whose first slot `accepts` returns true. */
 export function filterRanges(slots: SlotSet, endOf: RangeEnd, accepts: (slot: number) => boolean): SlotSet {
   const accepted = new SlotSet()
   forEachRange(slots, endOf, (from, to) => {

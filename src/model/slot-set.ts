@@ -7,11 +7,12 @@ import { SLOT_COUNT } from './slot.ts'
 
 const BITMAP_BYTES = SLOT_COUNT / 8
 const WORDS = BITMAP_BYTES / 4
-/** Stands in place of the count if the bitmap follows. */
+/** In an encoded set, this value in place of the number of slots means that the bitmap follows. */
 const WHOLE_BITMAP = 0xffff
 /**
- * Shared by the sets that have never had a slot. Words are in a plain array, because a large
- * cluster creates sets all the time, and a typed array of this size is allocated outside the heap.
+ * The bitmap that all sets share until their first slot is added (copy on write). It is a plain
+ * array, because a large cluster creates sets all the time, and V8 allocates a typed array of this
+ * size outside the heap.
  */
 const NO_WORDS: number[] = Array.from({ length: WORDS }, () => 0)
 
@@ -131,8 +132,8 @@ export class SlotSet {
   }
 
   /**
-   * The slots in ascending order. Later changes do not affect the iteration. Faster than a
-   * generator.
+   * Iterates over a snapshot of the slots in ascending order, so the set may change meanwhile.
+   * Filling an array is faster than a generator.
    */
   [Symbol.iterator](): ArrayIterator<number> {
     const slots: number[] = new Array(this.#size)
@@ -185,7 +186,10 @@ export class SlotSet {
     return this.#words
   }
 
-  /** Removes the bits of `others`, or with an `inversion` of -1 all other bits. */
+  /**
+   * Removes the slots whose bit is set in `others`. With an `inversion` of -1, removes the slots
+   * whose bit is not set.
+   */
   #remove(others: readonly number[], inversion: 0 | -1): this {
     const words = this.#words
     for (let i = 0; i < WORDS && this.#size > 0; i++) {

@@ -11,20 +11,29 @@ import type { Bytes } from '../lib/bytes.ts'
 import { databaseOf, LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
 
 /**
- * A power of two. Only simulations set another number, before they load this module: see
- * `test/support/few-slots.ts`.
+ * The number of slots, a power of two. Only simulations set another number, before they load this
+ * module: see `test/support/few-slots.ts`.
  */
 export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }).simulatedSlotCount ?? 16_384
 
-/** The slot of the databases that are not sharded. It also has its share of the other ones. */
+/**
+ * The slot for all keys of the databases that are not sharded. Keys of sharded databases that hash
+ * to this slot are in it too.
+ */
 export const UNSHARDED_SLOT = 0
-/** A slot with more entries is never changed as a whole in one turn, which would take over 5 ms. */
+/**
+ * A slot with more entries is never processed as a whole in one turn of the event loop, because
+ * that would take over 5 ms.
+ */
 export const SLOT_ENTRIES_PER_TURN = 2048
 
-/** A bit for each database. */
+/** A bit mask of the databases that are not sharded. */
 let unshardedDatabases = 0
 
-/** `databases` has a bit for each one. Must be called before the process stores an entry. */
+/**
+ * Sets the databases that are not sharded, as a bit mask. Must be called before the process stores
+ * an entry.
+ */
 export function setUnshardedDatabases(databases: number): void {
   unshardedDatabases = databases
 }
@@ -41,8 +50,8 @@ const OPEN_BRACE = 0x7b
 const CLOSE_BRACE = 0x7d
 
 /**
- * Tables for four bytes at a time ("slicing by four"): `T0` for a last byte, `T1` to `T3` for a
- * byte that is followed by one to three others.
+ * CRC tables for four bytes at a time ("slicing by four"): `T0` for the last of the four bytes,
+ * `T1` to `T3` for a byte that is followed by one to three others.
  */
 const T0 = firstTable()
 const T1 = nextTable(T0)
@@ -50,8 +59,8 @@ const T2 = nextTable(T1)
 const T3 = nextTable(T2)
 
 /**
- * The slot of the stored key in `bytes[start, end)`: that of the client's key in it (see
- * `stored-key.ts`). Allocates nothing.
+ * Returns the slot of the stored key in `bytes[start, end)`. The database prefix (`stored-key.ts`)
+ * is not hashed. Allocates nothing.
  */
 export function slotOf(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
   if (bytes[start] !== 0 || end <= start + 1) return slotIn(0, bytes, start, end)
@@ -66,7 +75,7 @@ export function slotIn(database: number, bytes: Bytes, start: number = 0, end: n
 
 /** The slot that a client of Redis Cluster computes for its key. */
 export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
-  // Most keys have no tag, so the sum is computed while one is searched.
+  // Most keys have no hash tag, so one loop computes the CRC and looks for an opening brace.
   let crc = 0
   let i = start
   for (; i + 4 <= end; i += 4) {
@@ -86,7 +95,10 @@ export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = b
   return crc & (SLOT_COUNT - 1)
 }
 
-/** The first brace is at `from` or in the three bytes after it. */
+/**
+ * Returns the slot of a key that may have a hash tag. Its first opening brace is at `from` or in
+ * the three bytes after it.
+ */
 function slotOfTagged(bytes: Bytes, start: number, end: number, from: number): number {
   let open = from
   while (bytes[open] !== OPEN_BRACE) open++

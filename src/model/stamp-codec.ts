@@ -7,8 +7,8 @@ export function encodeStamp(writer: ByteWriter, { ms, counter }: Stamp): ByteWri
 }
 
 /**
- * Throws a `MalformedError` if the bytes end, or if the stamp is so late that no later one would
- * exist.
+ * Decodes a stamp. Throws a `MalformedError` if the bytes end early, or if the stamp is above
+ * `MAX_STAMP_MS`.
  */
 export function decodeStamp(reader: ByteReader): Stamp {
   return { ms: checkedMs(reader.u48()), counter: reader.u16() }

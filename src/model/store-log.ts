@@ -1,4 +1,7 @@
-/** What the store tells a log on disk: every change that a restart must not undo. */
+/**
+ * The interface through which the store reports to the log on disk every change that must survive a
+ * restart.
+ */
 
 import type { Delta } from './delta.ts'
 import type { Entry } from './entry.ts'
@@ -7,36 +10,45 @@ import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
   /**
-   * What replication has recorded about the copies of this member, in order, starting with a record
-   * for all slots. After a start, these are the records of the earlier process.
+   * Replication's records of the terms and positions of this member's copies, oldest first. The
+   * first record covers all slots. After a start, these are the records of the previous process.
    */
   readonly copies: readonly Buffer[]
   /** Appends to `copies`. `isWhole`: the record is for all slots, and replaces the earlier ones. */
   writeCopies(record: Buffer, isWhole: boolean): void
-  /** Called before a batch of changes is written. What it appends is loaded with these changes. */
+  /**
+   * The log calls this before it writes a batch of changes. Records that the callback appends
+   * become part of that batch.
+   */
   beforeBatch: () => void
-  /** Whether the start has loaded all entries of the earlier process, except the last ones. */
+  /**
+   * Whether recovery has loaded all entries of the previous process, apart from its last unsynced
+   * writes.
+   */
   readonly wasIntact: boolean
   /** The highest feature level that this process or an earlier one has used. */
   readonly featureLevel: number
-  /** Ignores a level that is not higher. */
+  /** Records a new feature level. A level that is not above the current one is ignored. */
   raiseFeatureLevel(level: number): void
-  /** An entry was stored. `delta`: how a large value follows from the previous one. */
+  /**
+   * An entry was stored. `delta`, if given, is the command that produced its value from the
+   * previous version.
+   */
   applied(entry: Entry, delta: Delta | undefined): void
   /** This version of a key has left the store, for example by eviction. */
   dropped(entry: Entry): void
-  /** Whether the response to a write must wait for `whenSynced`. */
+  /** Whether the response to a write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean
   /** The number of changes so far. */
   readonly changes: number
   /**
-   * Only if `syncsWrites`. Calls `done` once, perhaps during the call: with true when all changes
-   * so far are on disk, with false if the disk has failed or `timeoutMs` has passed.
+   * Calls `done` once, perhaps synchronously: with true when all changes so far are on disk, with
+   * false if the disk has failed or `timeoutMs` has passed. Call this only if `syncsWrites` is set.
    */
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
   /** The copy of a slot was deleted. */
   slotDropped(slot: number): void
-  /** The entries that the rule covers were removed. */
+  /** The store has got a new invalidation rule for a database or a prefix. */
   invalidated(rule: InvalidationRule): void
   tagsInvalidated(rules: readonly TagRule[]): void
 }

@@ -9,18 +9,20 @@
 
 /** The number of databases that clients can select. */
 export const DATABASES = 16
-/** The length of a table by database: `databaseOf` returns less. */
+/** The size of an array that is indexed by the result of `databaseOf`. */
 export const DATABASE_NUMBERS = 32
-/** The number in the prefix of keys of database 0. */
+/** The second byte in the prefix of those keys of database 0 that need a prefix. */
 const ESCAPED = 31
 export const PREFIX_BYTES = 2
-/** The number in the prefix of leases. A third byte is the database of the leased key. */
+/**
+ * The second byte in the prefix of a lease's key. The third byte is the database of the leased key.
+ */
 export const LEASES = 16
 export const LEASE_PREFIX_BYTES = 3
-/** Above the keys of all other databases, and below those of database 0. */
+/** A key that sorts above the stored keys of all other databases, and below those of database 0. */
 export const BELOW_DATABASE_0: Buffer = Buffer.of(0, ESCAPED - 1)
 
-/** The stored key of a client's key. Returns the same object if it needs no prefix. */
+/** Returns the stored key for a client's key: `key` itself if it needs no database prefix. */
 export function storedKey(database: number, key: Buffer): Buffer {
   if (database === 0 && key.length > 0 && key[0] !== 0) return key
   return Buffer.concat([Buffer.of(0, database === 0 ? ESCAPED : database), key])
@@ -31,12 +33,15 @@ export function leaseKey(key: Buffer): Buffer {
   return Buffer.concat([Buffer.of(0, LEASES, databaseOf(key, 0)), clientKey(key)])
 }
 
-/** The client's key, as a view. */
+/** Returns a view of a stored key without its database prefix. */
 export function clientKey(key: Buffer): Buffer {
   return key[0] === 0 ? key.subarray(PREFIX_BYTES) : key
 }
 
-/** The database of a stored key, or the number of internal entries. Below `DATABASE_NUMBERS`. */
+/**
+ * Returns the database of a stored key, or a number such as `LEASES` for an internal entry. The
+ * result is below `DATABASE_NUMBERS`.
+ */
 export function databaseOf(key: Uint8Array, start: number): number {
   if (key[start] !== 0) return 0
   const number = (key[start + 1] as number) & ESCAPED

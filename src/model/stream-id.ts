@@ -6,7 +6,7 @@
 export const STREAM_ID_BYTES = 16
 export const MAX_ID_PART: bigint = 2n ** 64n - 1n
 
-/** Both parts must be from 0 to `MAX_ID_PART`. */
+/** Encodes an ID. Both parts must be from 0 to `MAX_ID_PART`. */
 export function streamId(ms: bigint, sequence: bigint): Buffer {
   const id = Buffer.allocUnsafe(STREAM_ID_BYTES)
   id.writeBigUInt64BE(sequence, id.writeBigUInt64BE(ms))

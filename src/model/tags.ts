@@ -5,7 +5,7 @@
  *     stamp | 1 to 64 x (u8 length | name)
  *
  * The stamp says when the tags were given. Unlike the version, it stays when the value is changed
- * or renamed, so no such change saves a value from a rule that is on its way.
+ * or renamed. So an invalidation that arrives after such a change still covers the value.
  */
 
 import { type ByteReader, type ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
@@ -15,7 +15,7 @@ import { checkedMs, decodeStamp, encodeStamp } from './stamp-codec.ts'
 import { databaseOf } from './stored-key.ts'
 import type { Stamp } from './version.ts'
 
-/** Limit for one value, and for one invalidation. */
+/** The maximum number of tags of one value, and of one invalidation request. */
 export const MAX_TAGS = 64
 export const MAX_TAG_BYTES = 255
 const MS_BYTES = 6
@@ -23,7 +23,7 @@ const STAMP_BYTES = 8
 
 /** Invalidates the entries that were given a tag at or before the stamp. */
 export interface TagRule extends Stamp {
-  /** See `hashTag`. */
+  /** The hash of the tag, from `hashTag`. */
   readonly hash: number
 }
 
@@ -38,7 +38,10 @@ export function refusalOfTags(names: readonly Buffer[]): CacheError | null {
   return new CacheError('TAG_INVALID', `there must be 1 to ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
 }
 
-/** The list for `Item.setTags`, which is empty without names. Throws `TAG_INVALID`. */
+/**
+ * Encodes tag names for `Item.setTags`. Returns an empty buffer if there are no names. Throws
+ * `TAG_INVALID`.
+ */
 export function tagList(names: readonly Buffer[]): Buffer {
   if (names.length === 0) return NO_BYTES
   const refusal = refusalOfTags(names)
@@ -52,7 +55,7 @@ export function tagList(names: readonly Buffer[]): Buffer {
   return list
 }
 
-/** Views of the names. */
+/** Returns the names of an item's tags, as views of its bytes. */
 export function tagNames({ tags, tagsStart, tagsLength }: Item): Buffer[] {
   const names: Buffer[] = []
   for (let at = tagsStart + STAMP_BYTES; at < tagsStart + tagsLength; at = nextTag(tags, at))
@@ -90,12 +93,12 @@ export function hashTag(database: number, name: Buffer, start: number = 0, end: 
   return (high & 0x1fffff) * 2 ** 32 + (low >>> 0)
 }
 
-/** When the tags were given. Only for an item with tags. */
+/** Returns the stamp at which the item got its tags. The item must have tags. */
 export function tagStamp({ tags, tagsStart }: Item): Stamp {
   return { ms: tags.readUIntBE(tagsStart, MS_BYTES), counter: tags.readUInt16BE(tagsStart + MS_BYTES) }
 }
 
-/** Changes the bytes of the list. */
+/** Overwrites the stamp in the item's encoded tags, in place. */
 export function setTagStamp({ tags, tagsStart }: Item, { ms, counter }: Stamp): void {
   tags.writeUInt16BE(counter, tags.writeUIntBE(ms, tagsStart, MS_BYTES))
 }
@@ -104,7 +107,9 @@ export function encodeTags(writer: ByteWriter, { tags, tagsStart, tagsLength }: 
   writer.block(tags, tagsStart, tagsStart + tagsLength)
 }
 
-/** `into` refers to the bytes of the reader afterwards. Throws `MalformedError`. */
+/**
+ * Decodes tags into an item, which then refers to the bytes of the reader. Throws `MalformedError`.
+ */
 export function decodeTags(reader: ByteReader, into: Item): void {
   const length = reader.u32()
   const start = reader.skip(length)
@@ -115,14 +120,14 @@ export function decodeTags(reader: ByteReader, into: Item): void {
   checkedMs(tagStamp(into.setTags(reader.buffer, start, length)).ms)
 }
 
-/** `u32 n | n x (stamp | f64 hash)` */
+/** Encodes rules for tags as `u32 n | n x (stamp | f64 hash)`. */
 export function encodeTagRules(writer: ByteWriter, rules: readonly TagRule[]): ByteWriter {
   writer.u32(rules.length)
   for (const rule of rules) encodeStamp(writer, rule).f64(rule.hash)
   return writer
 }
 
-/** Throws `MalformedError`. */
+/** Reads the result of `encodeTagRules`. Throws `MalformedError`. */
 export function decodeTagRules(reader: ByteReader): TagRule[] {
   const rules: TagRule[] = []
   for (let left = reader.u32(); left > 0; left--) {

@@ -2,12 +2,12 @@
  * Time history: tells which stamps are certainly older than a span of monotonic time.
  *
  * Stamp time can jump forward (`hybrid-clock.ts`). A stamp that was created within the span is not
- * below the earliest value that stamp time had in it, so earlier stamps keep their age.
+ * below the earliest value that stamp time had in it, so any lower stamp is older than the span.
  * Nothing is known about the time before the first record, so a new process finds no old stamps.
  */
 
 interface Period {
-  /** In monotonic time. It ends where the next period begins. */
+  /** The start of the period in monotonic time. It ends where the next period begins. */
   readonly fromMs: number
   /** Stamp time minus monotonic time. */
   readonly offsetMs: number
@@ -17,12 +17,15 @@ export class TimeHistory {
   readonly #longestMs: number
   readonly #periods: Period[] = []
 
-  /** `longestMs`: the longest span that will be asked for. */
+  /** `longestMs` is the longest span that `earliestMs` will be asked for. */
   constructor(longestMs: number) {
     this.#longestMs = longestMs
   }
 
-  /** From the monotonic time `nowMs` on, no member creates stamps with a lower offset. */
+  /**
+   * Records that from the monotonic time `nowMs` on, the stamp time of every member is at least
+   * monotonic time plus `offsetMs`.
+   */
   record(nowMs: number, offsetMs: number): void {
     const periods = this.#periods
     if (periods.at(-1)?.offsetMs !== offsetMs) periods.push({ fromMs: nowMs, offsetMs })
@@ -30,8 +33,8 @@ export class TimeHistory {
   }
 
   /**
-   * The earliest stamp time of the `spanMs` before the monotonic time `nowMs`. Minus infinity if
-   * the history is shorter. O(changes of the offset in the span).
+   * Returns the lowest stamp time during the `spanMs` before the monotonic time `nowMs`, or minus
+   * infinity if the history is shorter. O(changes of the offset in the span).
    */
   earliestMs(nowMs: number, spanMs: number): number {
     const sinceMs = nowMs - spanMs

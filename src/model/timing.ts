@@ -10,12 +10,15 @@ import type { Clock } from '../lib/clock.ts'
 type Phase = 'queue' | 'forward' | 'execute' | 'replicate'
 
 export interface Phases {
-  /** Waiting for a primary, a lock or memory. */
+  /** The time spent waiting for a primary, a lock or memory. */
   readonly queueMs: number
-  /** Waiting for another member, without the phases which that member has reported. */
+  /**
+   * The time spent waiting for another member, minus the time that this other member has reported
+   * for its own phases.
+   */
   readonly forwardMs: number
   readonly executeMs: number
-  /** Waiting for the acknowledgement of replicas. */
+  /** The time spent waiting for the acknowledgement of replicas. */
   readonly replicateMs: number
 }
 
@@ -26,7 +29,7 @@ export class Timing implements Phases {
   replicateMs = 0
   /** The member that the request was last forwarded to. Empty if there is none. */
   forwardedTo = ''
-  /** The request may wait on purpose, so it is never slow. */
+  /** Set for a blocking request. It waits on purpose, so it never counts as slow. */
   isBlocking = false
   readonly #clock: Clock
   #phase: Phase = 'execute'
@@ -37,12 +40,12 @@ export class Timing implements Phases {
     this.#clock = clock
   }
 
-  /** Until the last `update`. */
+  /** The duration of the request up to the last `update`. */
   get durationMs(): number {
     return this.queueMs + this.forwardMs + this.executeMs + this.replicateMs
   }
 
-  /** Begins a request. All times are by `Clock.now`. */
+  /** Resets the stopwatch for a new request. All times are values of `Clock.now`. */
   start(nowMs: number = this.#clock.now()): this {
     this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.#remoteMs = 0
     this.forwardedTo = ''
@@ -65,7 +68,7 @@ export class Timing implements Phases {
   /** Adds the time until `nowMs` to the current phase. */
   update(nowMs: number = this.#clock.now()): this {
     const ms = nowMs - this.#sinceMs
-    // `Clock.cachedNow` can be earlier than the start.
+    // A time from `Clock.cachedNow` can be earlier than the start of the phase.
     if (ms <= 0) return this
     this.#sinceMs = nowMs
     if (this.#phase === 'execute') this.executeMs += ms
@@ -76,8 +79,8 @@ export class Timing implements Phases {
   }
 
   /**
-   * Moves the phases that the primary has reported out of `forward`. The sum stays the same. The
-   * reports of parallel operations overlap, so only the longest one counts.
+   * Moves the times that the primary has reported from `forwardMs` to the other phases. The total
+   * stays the same. The reports of parallel operations overlap, so only the longest one counts.
    */
   addRemote(queueMs: number, executeMs: number, replicateMs: number): void {
     const reportedMs = queueMs + executeMs + replicateMs

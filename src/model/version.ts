@@ -17,7 +17,10 @@ export const ZERO_STAMP: Stamp = { ms: 0, counter: 0 }
 
 export const MAX_COUNTER = 0xffff
 
-/** Received stamps must not be later (year 6429), so that later stamps still fit into 48 bits. */
+/**
+ * The latest stamp that is accepted from others (year 6429). The limit leaves room for later stamps
+ * in 48 bits.
+ */
 export const MAX_STAMP_MS = 2 ** 47
 
 export function compareStamps(a: Stamp, b: Stamp): number {
