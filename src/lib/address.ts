@@ -6,14 +6,17 @@
 import { isIPv4 } from 'node:net'
 
 export interface HostAndPort {
-  /** Without brackets. */
+  /** The host name or IP address, without the brackets of IPv6. */
   readonly host: string
   readonly port: number
 }
 
 const MAX_PORT = 65_535
 
-/** Returns null for an invalid address, because other members also send addresses. */
+/**
+ * Splits `host:port`. Returns null for an invalid address instead of throwing, because addresses
+ * also come from the network.
+ */
 export function parseAddress(address: string): HostAndPort | null {
   const colon = address.lastIndexOf(':')
   const digits = address.slice(colon + 1)

@@ -22,7 +22,8 @@ export class BufferPool {
   /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
   take(bytes: number): Buffer {
     if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes)
-    // Even if a buffer is reused: a large value can replace a segment of the store.
+    // Report the bytes even if a buffer is reused: storing a large value can turn a segment of the
+    // store into garbage.
     garbage.report(bytes)
     const step = 2 ** (31 - Math.clz32(bytes) - SIZE_BITS)
     const size = Math.ceil(bytes / step) * step

@@ -14,8 +14,8 @@ export type Bytes = Uint8Array
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /**
- * This many free bytes before a message are enough for the header of a transport, so that the
- * message is not copied.
+ * The number of free bytes to leave before a message, so that a transport can prepend its header
+ * without copying the message.
  */
 export const MESSAGE_HEADROOM = 8
 
@@ -25,7 +25,10 @@ export const MESSAGE_HEADROOM = 8
  */
 export class MalformedError extends Error {}
 
-/** Compares two ranges like `memcmp`. The shorter one of equal prefixes comes first. */
+/**
+ * Compares two byte ranges like `memcmp`. If one is a prefix of the other, the shorter one comes
+ * first.
+ */
 export function compareBytes(a: Bytes, aStart: number, aEnd: number, b: Bytes, bStart: number, bEnd: number): number {
   const length = Math.min(aEnd - aStart, bEnd - bStart)
   for (let i = 0; i < length; i++) {
@@ -48,7 +51,7 @@ export function endsWith(bytes: Bytes, start: number, end: number, suffix: Bytes
   return true
 }
 
-/** Up to this length, a loop is faster than a call. */
+/** Up to this length, copying byte by byte is faster than a call into Node's native code. */
 const SHORT_BYTES = 24
 
 /** Copies `from[start, end)` to `to[at]`, which must have room. Allocates nothing. */
@@ -62,8 +65,9 @@ export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, 
 }
 
 /**
- * The text of `length` bytes at `start`. Throws a `MalformedError` if it is not UTF-8. With
- * replacement characters, the text could become three times as long and exceed its next field.
+ * Decodes `length` bytes at `start` as UTF-8, and throws a `MalformedError` if they are invalid.
+ * Replacement characters are not an option: the text could become three times as long, and then not
+ * fit when it is encoded again.
  */
 export function textAt(buffer: Buffer, start: number, length: number): string {
   const end = start + length
@@ -75,7 +79,7 @@ export function textAt(buffer: Buffer, start: number, length: number): string {
 }
 
 const INITIAL_CAPACITY = 1024
-/** A writer borrows larger buffers from the buffer pool. */
+/** A `ByteWriter` that needs more than this many bytes takes its buffer from the buffer pool. */
 const MAX_OWN_CAPACITY = 512 * 1024
 /** A scratch writer keeps a buffer up to this size. Lower: it has to grow again more often. */
 const MAX_SCRATCH_CAPACITY = 2 * 1024 * 1024
@@ -103,7 +107,9 @@ export class ByteWriter {
     return this.#length
   }
 
-  /** The written bytes, until the next write. */
+  /**
+   * The underlying buffer, whose first `length` bytes are written. The next write may replace it.
+   */
   get buffer(): Buffer {
     return this.#buffer
   }
@@ -140,7 +146,7 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#length)
   }
 
-  /** Size of the memory in bytes. */
+  /** The size of the underlying buffer in bytes. */
   get capacity(): number {
     return this.#buffer.length
   }
@@ -168,7 +174,7 @@ export class ByteWriter {
     return this
   }
 
-  /** 48 bits: milliseconds since 1970, generations, sequence numbers. */
+  /** Writes a 48-bit integer, such as milliseconds since 1970 or a sequence number. */
   u48(value: number): this {
     this.#reserve(6)
     this.#length = this.#buffer.writeUIntBE(value, this.#length, 6)
@@ -190,7 +196,9 @@ export class ByteWriter {
     return this
   }
 
-  /** A string of at most 255 bytes of UTF-8, after its length: names and addresses. */
+  /**
+   * Writes a length byte and a string of at most 255 bytes of UTF-8, such as a name or an address.
+   */
   text(value: string): this {
     if (this.#asciiText(value)) return this
     const length = Buffer.byteLength(value)
@@ -218,12 +226,12 @@ export class ByteWriter {
     return true
   }
 
-  /** Bytes after a 32-bit length. */
+  /** Writes a 32-bit length and then the bytes. */
   block(source: Bytes, start: number = 0, end: number = source.length): this {
     return this.u32(end - start).raw(source, start, end)
   }
 
-  /** Overwrites four earlier bytes, such as a count or length that was not known then. */
+  /** Overwrites four bytes that were written earlier, to fill in a count or length afterwards. */
   patchU32(at: number, value: number): void {
     this.#buffer.writeUInt32BE(value >>> 0, at)
   }
@@ -267,7 +275,7 @@ export class ByteReader {
     this.#end = end
   }
 
-  /** Continues with other bytes, so that one reader can be reused. */
+  /** Points the reader at other bytes, so that one reader can be reused. */
   over(buffer: Buffer, start: number, end: number): this {
     this.#buffer = buffer
     this.#at = start
@@ -291,7 +299,7 @@ export class ByteReader {
     return this.#buffer[this.#take(1)] as number
   }
 
-  /** The next byte, without skipping it. */
+  /** Returns the next byte without consuming it. */
   peek(): number {
     if (this.#at === this.#end) throw new MalformedError('expected 1 byte, 0 left')
     return this.#buffer[this.#at] as number
@@ -324,13 +332,13 @@ export class ByteReader {
     return this.#take(length)
   }
 
-  /** A view, valid as long as the buffer. */
+  /** Reads `length` bytes and returns them as a view of the buffer. */
   raw(length: number): Buffer {
     const start = this.#take(length)
     return this.#buffer.subarray(start, start + length)
   }
 
-  /** A view of bytes after a 32-bit length. */
+  /** Reads a 32-bit length and that many bytes, and returns them as a view of the buffer. */
   block(maxLength: number = this.remaining): Buffer {
     const length = this.u32()
     if (length > maxLength) throw new MalformedError(`a block of ${length} bytes is over the limit of ${maxLength}`)

@@ -7,7 +7,7 @@ export interface Certificate {
   readonly key: string
   /** The CAs that must have issued the certificates of the other side, in PEM. */
   readonly ca: string | undefined
-  /** When the first certificate of the chain expires, or the last CA. By the wall clock. */
+  /** The wall-clock time at which any certificate of the chain, or every CA, has expired. */
   readonly expiresMs: number
 }
 
@@ -28,7 +28,7 @@ export function parseCertificate([cert = '', key = '', ca]: readonly string[], n
     if (problem !== null)
       throw new Error(`${index === 0 ? 'the certificate' : `intermediate certificate ${index}`} ${problem}`)
   }
-  // While a CA is replaced, its file has the old one and the new one.
+  // One valid CA is enough, because during a rotation the file has both the old and the new one.
   if (issuers?.every((issuer) => problemOf(issuer, nowMs) !== null))
     throw new Error('the CA file has no certificate that is valid now')
   const expiryOf = ({ validToDate }: X509Certificate): number => validToDate.getTime()
@@ -36,7 +36,7 @@ export function parseCertificate([cert = '', key = '', ca]: readonly string[], n
   return { cert, key, ca, expiresMs: Math.min(...chain.map(expiryOf), issuersMs) }
 }
 
-/** Returns at least one certificate. */
+/** Parses all certificates of a PEM text. Throws if there is none. `file` names it in errors. */
 function certificatesIn(pem: string, file: string): X509Certificate[] {
   const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(block))
   if (blocks.length === 0) throw new Error(`${file} has no certificate in PEM`)

@@ -4,7 +4,7 @@
  * `test/support/fake-clock.ts` has the virtual one.
  */
 export interface Timer {
-  /** May be called twice, and after the timer has fired. */
+  /** Cancels the timer. May be called twice, and after the timer has fired. */
   cancel(): void
 }
 
@@ -12,12 +12,13 @@ export interface Clock {
   /** Monotonic time in ms with a fraction. The origin is arbitrary. Never decreases. */
   now(): number
   /**
-   * The first value of `now()` in this callback of the event loop. Fast enough for every request.
+   * Returns `now()`, cached until the current callback of the event loop ends. Cheap enough to call
+   * for every request.
    */
   cachedNow(): number
   /**
    * Milliseconds since 1970 by the wall clock of this machine, which may be changed. Use the hybrid
-   * logical clock for times of several members.
+   * logical clock for times that several members compare.
    */
   wallMs(): number
   /**
@@ -51,8 +52,9 @@ export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void):
 }
 
 /**
- * The time until the next multiple of `periodMs`, which is at least a tenth of it. Periodic work
- * that uses this delay wakes an idle process together with all other such work.
+ * Returns the delay until the next multiple of `periodMs`, but skips a multiple that is less than a
+ * tenth of the period away. Periodic tasks that use this delay fire together, so an idle process
+ * wakes up less often.
  */
 export function untilNext(clock: Clock, periodMs: number): number {
   const leftMs = periodMs - (clock.now() % periodMs)
@@ -71,7 +73,8 @@ const RESOLVED = Promise.resolve()
 export class SystemClock implements Clock {
   #cachedNow = 0
   #fresh = false
-  // Microtasks run after a callback of the event loop.
+  // Invalidates the cached time. It runs as a microtask, after the current callback of the event
+  // loop.
   readonly #expire = (): void => {
     this.#fresh = false
   }
@@ -84,7 +87,8 @@ export class SystemClock implements Clock {
     if (!this.#fresh) {
       this.#cachedNow = performance.now()
       this.#fresh = true
-      // `queueMicrotask` costs several times as much, because it creates an `AsyncResource`.
+      // A promise is used because `queueMicrotask` creates an `AsyncResource`, and costs several
+      // times as much.
       void RESOLVED.then(this.#expire)
     }
     return this.#cachedNow

@@ -16,7 +16,10 @@ type Group<Name, T> = { readonly [Member in keyof T]: T[Member] & { readonly [GR
 /** Any code of a group. */
 export type CodeOf<G> = G[keyof G]
 
-/** Codes of a group, combined with `|`. That loses the brand, so plain numbers are accepted too. */
+/**
+ * The type of several flags of a group, combined with `|`. The operator drops the brand, so this
+ * type accepts plain numbers too.
+ */
 export type BitsOf<Name> = number & { readonly [GROUP]?: Name }
 
 /** Defines a group. No two codes may have the same value. */

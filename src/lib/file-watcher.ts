@@ -5,9 +5,9 @@
  *
  * Files that cannot be read or are invalid have no effect: the earlier value stays in use.
  *
- * A prefix of a valid file is often valid, too: a user with more rights, or a shorter password. So
- * a file that was overwritten in place has no effect until it ends with a line end. A file that has
- * replaced another one was complete before, and needs none.
+ * A half-written file is often valid too, but may give a user more rights or a shorter password. So
+ * a file that was overwritten in place has no effect until it ends with a newline. A file that was
+ * renamed into place is complete, and needs no newline.
  */
 import { open, realpath } from 'node:fs/promises'
 import type { Clock } from './clock.ts'
@@ -17,11 +17,11 @@ const CHECK_MS = 2_000
 const MAX_FILE_BYTES = 1024 * 1024
 
 export interface WatchedFiles<T> {
-  /** For log messages, such as `member keys`. */
+  /** The name of the files in log messages, such as `member keys`. */
   readonly name: string
   /** One value is read from all files together, such as a certificate and its key. */
   readonly paths: readonly string[]
-  /** A file that does not exist counts as an empty one, such as that of an optional Secret. */
+  /** If set, a missing file counts as an empty one, as for an optional Secret. */
   readonly isOptional?: boolean
   /**
    * Returns the value for the contents of the files, in the order of `paths`. Throws if they are
@@ -35,7 +35,10 @@ export interface WatchedFiles<T> {
 interface FileState {
   readonly path: string
   readonly content: string
-  /** Differs after the file was replaced. */
+  /**
+   * The inode and real path. They change when the file is replaced, but not when it is overwritten
+   * in place.
+   */
   readonly identity: string
 }
 
@@ -46,7 +49,7 @@ interface FileState {
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
   const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
-  /** The last state of each file that was complete, though perhaps not valid. */
+  /** The last completely written state of each file. Its content may still be invalid. */
   const complete = await read()
   let current = complete.map(({ content }) => content)
   const first = parse(current)
@@ -83,13 +86,14 @@ function isHalfWritten({ content, identity }: FileState, before: FileState): boo
   return identity === before.identity && content !== before.content && !content.endsWith('\n')
 }
 
-/** Rejects if the file has more than 1 MiB. */
+/** Reads a text file. Rejects if it has more than 1 MiB. */
 export async function readFileBounded(path: string): Promise<string> {
   return (await readState(path, false)).content
 }
 
 async function readState(path: string, isOptional: boolean): Promise<FileState> {
-  // The number of an inode is reused, but the kubelet has a new folder for each version.
+  // The inode number alone does not identify a file, because it is reused. The real path does: the
+  // kubelet creates a new folder for each version.
   const target = await realpath(path).catch(() => path)
   const file = await open(target, 'r').catch((error: NodeJS.ErrnoException) => {
     if (isOptional && error.code === 'ENOENT') return null

@@ -7,7 +7,7 @@ export function whole(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }
 
-/** For example `1.96 GiB` or `512 B`. */
+/** Formats a size, for example `1.96 GiB` or `512 B`. */
 export function bytes(value: number): string {
   let unit = 0
   let size = value
@@ -18,12 +18,12 @@ export function bytes(value: number): string {
   return `${unit === 0 ? size : threeDigits(size)} ${UNITS[unit]}`
 }
 
-/** For example `0.21 ms`, `38 ms` or `1.9 s`. */
+/** Formats a short duration, for example `0.21 ms`, `38 ms` or `1.9 s`. */
 export function milliseconds(value: number): string {
   return value >= 1000 ? `${threeDigits(value / 1000)} s` : `${threeDigits(value)} ms`
 }
 
-/** For example `2,210/s` or `0.07/s`. */
+/** Formats a rate per second, for example `2,210/s` or `0.07/s`. */
 export function rate(value: number): string {
   return `${value >= 10 ? whole(value) : Number(value.toPrecision(2))}/s`
 }
@@ -38,7 +38,7 @@ export function tenths(share: number): string {
   return `${(share * 100).toFixed(1)} %`
 }
 
-/** For example `12k` or `1.5M`, for axes. */
+/** Formats a number for the axis of a chart, for example `12k` or `1.5M`. */
 export function short(value: number): string {
   if (value >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`
   return value >= 1000 ? `${Number((value / 1000).toPrecision(3))}k` : String(Number(value.toPrecision(3)))
@@ -49,7 +49,7 @@ export function clock(ms: number, withSeconds = true): string {
   return new Date(ms).toISOString().slice(11, withSeconds ? 19 : 16)
 }
 
-/** For example `59 min`, `1 h 33 min` or `3 days`. */
+/** Formats a long duration, for example `59 min`, `1 h 33 min` or `3 days`. */
 export function span(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000))
   if (seconds < 120) return `${seconds} s`
@@ -59,7 +59,7 @@ export function span(ms: number): string {
   return `${Math.floor(minutes / 1440)} days`
 }
 
-/** For example `6 min ago`. */
+/** Formats an age, for example `6 min ago`. */
 export function ago(ms: number): string {
   const minutes = Math.floor(ms / 60_000)
   if (minutes < 1) return `${Math.max(0, Math.floor(ms / 1000))} s ago`

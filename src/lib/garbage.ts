@@ -19,13 +19,22 @@
 import { getHeapStatistics } from 'node:v8'
 import { isMarkedAsUntransferable } from 'node:worker_threads'
 
-/** Reported bytes between two measurements, which take a few microseconds each. */
+/** Memory is measured after this many reported bytes. A measurement takes a few microseconds. */
 const MEASURE_BYTES = 256 * 1024
-/** Growth after which the young generation is collected. Lower: more buffers survive. */
+/**
+ * The young generation is collected when buffer memory has grown by this much. Lower: more buffers
+ * are still in use then, and move to the old generation.
+ */
 const YOUNG_BYTES = 4 * 1024 * 1024
-/** Survivors after which the whole heap is collected. Lower: more CPU time. */
+/**
+ * The whole heap is collected when this much buffer memory has survived collections of the young
+ * generation. Lower: more CPU time.
+ */
 const OLD_BYTES = 8 * 1024 * 1024
-/** A large heap takes longer to collect, so survivors may reach this share of it. */
+/**
+ * A large heap takes longer to collect, so the surviving buffers may also grow to this share of the
+ * heap's size.
+ */
 const OLD_SHARE = 1 / 4
 /**
  * After this much growth at once, the whole heap is collected without waiting for survivors. A very
@@ -34,9 +43,9 @@ const OLD_SHARE = 1 / 4
 const BURST_BYTES = 32 * 1024 * 1024
 
 /**
- * For `Buffer.poolSize`: the blocks from which Node cuts small buffers. A block of its default
- * 64 KiB is in use for so long that it leaves the young generation. Small requests alone then cause
- * a collection of the whole heap from here.
+ * The value for `Buffer.poolSize`, the size of the blocks from which Node cuts small buffers. A
+ * block of the default 64 KiB is in use for so long that it reaches the old generation. Small
+ * requests alone would then make this module collect the whole heap.
  */
 export const SHARED_BLOCK_BYTES = 8 * 1024
 
@@ -48,7 +57,7 @@ export interface Heap {
   defer(task: () => void): void
 }
 
-/** The buffers that are freed after the running code. */
+/** The buffers that will be freed after the current callback. */
 const discarded = new WeakSet<ArrayBufferLike>()
 
 /** The heap of this process. `storeBytes` returns the size of the store, which is no garbage. */
@@ -63,7 +72,10 @@ export function processHeap(storeBytes: () => number): Heap {
   }
 }
 
-/** Node marks the memory that it shares among buffers. */
+/**
+ * Frees a buffer that is still discarded. Skips the blocks that Node shares among small buffers,
+ * which it marks as untransferable.
+ */
 function detach(buffer: ArrayBuffer): void {
   if (discarded.delete(buffer) && !buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
 }
@@ -72,18 +84,22 @@ export class GarbageLimit {
   #heap: Heap | null = null
   #reportedBytes = 0
   /**
-   * The lowest measurements since the last collection, and since the last major one. One
-   * measurement after a collection is not enough, because another thread frees the buffers.
+   * The lowest measured buffer memory since the last collection, and since the last major one. A
+   * single measurement after a collection would be too high, because another thread frees the
+   * buffers.
    */
   #youngBaseBytes = Number.POSITIVE_INFINITY
   #oldBaseBytes = Number.POSITIVE_INFINITY
 
-  /** The other methods have no effect before this call. */
+  /** Starts to limit the garbage of `heap`. The other methods have no effect before this call. */
   watch(heap: Heap): void {
     this.#heap = heap
   }
 
-  /** Buffers of about this size were allocated or dropped. May collect garbage during the call. */
+  /**
+   * Reports that buffers of about this size were allocated or dropped. May collect garbage
+   * synchronously.
+   */
   report(bytes: number): void {
     this.#reportedBytes += bytes
     if (this.#reportedBytes < MEASURE_BYTES) return
@@ -96,7 +112,10 @@ export class GarbageLimit {
     this.#heap?.collect('major')
   }
 
-  /** Nothing may use the buffer or any view of it after the running code has returned. */
+  /**
+   * Frees a buffer after the current callback has returned. Nothing may use the buffer or a view of
+   * it after that.
+   */
   discard(buffer: ArrayBufferLike): void {
     if (this.#heap === null) return
     discarded.add(buffer)
@@ -108,7 +127,9 @@ export class GarbageLimit {
     this.#heap?.defer(release)
   }
 
-  /** Takes back a `discard` of the running code, because the buffer has a new user. */
+  /**
+   * Cancels a `discard` that was made in the current callback, because the buffer has a new user.
+   */
   keep(buffer: ArrayBufferLike): void {
     discarded.delete(buffer)
   }
@@ -127,5 +148,5 @@ export class GarbageLimit {
   }
 }
 
-/** The limit of this process. */
+/** The garbage limit that all code of this process shares. */
 export const garbage = new GarbageLimit()

@@ -10,7 +10,7 @@
  */
 import type { Bytes } from './bytes.ts'
 
-/** Elements of the pattern and members of classes that one match may examine. */
+/** The number of pattern bytes that one match may examine, including repeats after backtracking. */
 const MAX_STEPS = 64 * 1024
 
 const STAR = 0x2a
@@ -51,7 +51,7 @@ export function matchesGlob(
     }
     if (t === end && p >= pattern.length) return true
     if (starAt < 0 || retryAt >= end) return false
-    // A class costs as many steps as it has bytes, even if it did not match.
+    // A character class costs one step for each of its bytes, even if it did not match.
     steps += pattern[from] === OPEN ? nextElement(pattern, from) - from : 1
     p = starAt + 1
     t = ++retryAt
@@ -93,7 +93,10 @@ function inClass(pattern: Bytes, p: number, byte: number, ignoreCase: boolean): 
   return found !== negated
 }
 
-/** Returns the start of the next element. An unclosed class ends with the pattern, as in Redis. */
+/**
+ * Returns the start of the next element of the pattern. An unclosed `[` extends to the end of the
+ * pattern, as in Redis.
+ */
 function nextElement(pattern: Bytes, p: number): number {
   const element = pattern[p] as number
   if (element === BACKSLASH && p + 1 < pattern.length) return p + 2

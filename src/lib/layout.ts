@@ -1,7 +1,7 @@
 /**
  * Layouts: one description of a binary message, from which its encoder, its decoder and its type
- * follow. For all messages between members except those of hot paths, because a layout allocates
- * an object for each value.
+ * follow. All messages between members use layouts, except those of hot paths, because a layout
+ * allocates an object for each value.
  *
  * Decoders throw a `MalformedError`. They ignore bytes after the last known field, so that a later
  * release can append fields.
@@ -22,7 +22,7 @@ export function encode<T>(layout: Layout<T>, value: T): Buffer {
   return writer.view()
 }
 
-/** The result does not refer to `bytes`. */
+/** Decodes a message from a copy of `bytes`, so the caller may reuse them. */
 export function decode<T>(layout: Layout<T>, bytes: Buffer): T {
   return layout.read(new ByteReader(Buffer.from(bytes)))
 }
@@ -47,7 +47,7 @@ export const rest: Layout<Buffer> = {
   read: (reader) => reader.raw(reader.remaining),
 }
 
-/** The fields, in the order in which they are listed. */
+/** The layout of an object. Its fields are encoded in the order in which they are listed. */
 export function struct<T extends object>(fields: { readonly [Name in keyof T]: Layout<T[Name]> }): Layout<Readonly<T>> {
   const names = Object.keys(fields) as (keyof T)[]
   return {
@@ -58,7 +58,10 @@ export function struct<T extends object>(fields: { readonly [Name in keyof T]: L
   }
 }
 
-/** The number of items, and the items. Memory is allocated only for items that have arrived. */
+/**
+ * The layout of an array: a count, then the items. The decoder allocates item by item, so a false
+ * count cannot exhaust memory.
+ */
 export function list<T>(count: Layout<number>, item: Layout<T>): Layout<readonly T[]> {
   return {
     write: (writer, items) => {
@@ -73,7 +76,7 @@ export function list<T>(count: Layout<number>, item: Layout<T>): Layout<readonly
   }
 }
 
-/** A byte that says whether there is a value, and the value. */
+/** The layout of an optional value: a byte that says whether there is a value, then the value. */
 export function nullable<T>(layout: Layout<T>): Layout<T | null> {
   return {
     write: (writer, value) => (value === null ? writer.u8(0) : layout.write(writer.u8(1), value)),
@@ -81,7 +84,10 @@ export function nullable<T>(layout: Layout<T>): Layout<T | null> {
   }
 }
 
-/** Rejects received values that are not valid. `what` names them in the error. */
+/**
+ * Wraps a layout so that its decoder rejects values that fail `isValid`. `what` names the value in
+ * the error.
+ */
 export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) => boolean): Layout<T> {
   const read = (reader: ByteReader): T => {
     const value = layout.read(reader)
@@ -91,7 +97,7 @@ export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) 
   return { write: layout.write, read }
 }
 
-/** One of up to 256 values, as its position in the list. */
+/** The layout of one of up to 256 values, encoded as its index in `values`. */
 export function oneOf<T>(values: readonly T[]): Layout<T> {
   const position = checked(u8, 'a choice', (at) => at < values.length)
   return {

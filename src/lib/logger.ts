@@ -9,7 +9,7 @@ export interface Logger {
   error(fields: object, message: string): void
 }
 
-/** For tests and tools without a log. */
+/** A logger that discards everything, for tests and tools. */
 export const SILENT: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore }
 
 function ignore(): void {}

@@ -14,22 +14,28 @@ import { buffers } from './buffer-pool.ts'
 import { MESSAGE_HEADROOM } from './bytes.ts'
 
 const CHUNK_BYTES = 256 * 1024
-/** A larger message gets a buffer of its own from the buffer pool. */
+/**
+ * A message above this size gets a buffer of its own from the buffer pool, instead of a part of a
+ * chunk.
+ */
 const MAX_SHARED_BYTES = CHUNK_BYTES / 2
 const MAX_SPARE_CHUNKS = 4
 
 interface Chunk {
   readonly bytes: Buffer
-  /** Start of the free range. */
+  /** The position in `bytes` at which the next message is placed. */
   at: number
   /** Number of messages that have not been freed. */
   held: number
 }
 
 export class MessagePool {
-  /** Chunks in use, by their memory, including the one that is being filled. */
+  /** The chunks in use, including the one that is being filled, keyed by their `ArrayBuffer`. */
   readonly #chunks = new Map<ArrayBufferLike, Chunk>()
-  /** Buffers of large messages that have not been freed, by their memory. */
+  /**
+   * The buffers of the unfreed messages that are too large for a chunk, keyed by their
+   * `ArrayBuffer`.
+   */
   readonly #large = new Map<ArrayBufferLike, Buffer>()
   readonly #spare: Chunk[] = []
   #filling: Chunk | null = null
@@ -55,7 +61,7 @@ export class MessagePool {
     return copy
   }
 
-  /** The message is no longer used. */
+  /** Returns the memory of a message to the pool. Nothing may use the message afterwards. */
   free(message: Buffer): void {
     const chunk = this.#chunks.get(message.buffer)
     if (chunk === undefined) {
@@ -70,8 +76,8 @@ export class MessagePool {
   }
 
   /**
-   * Must be called when a link closes that may still refer to messages. Memory in use is then not
-   * reused.
+   * Forgets all memory in use, so that it is never reused. Must be called when a link closes,
+   * because the link may still refer to messages.
    */
   detach(): void {
     this.#chunks.clear()

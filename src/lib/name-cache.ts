@@ -8,7 +8,9 @@ export class NameCache {
   #name = ''
   #bytes: Buffer = NO_BYTES
 
-  /** Returns the name in UTF-8. Valid until the next call, and must not be changed. */
+  /**
+   * Returns the name in UTF-8. The buffer is valid until the next call, and must not be changed.
+   */
   bytesOf(name: string): Buffer {
     if (name !== this.#name) {
       this.#name = name

@@ -5,7 +5,7 @@
 import { randomFillSync } from 'node:crypto'
 
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number
   /** A cheaper generator for hot paths, if there is one. Its numbers are predictable. */
   readonly fast?: Random
@@ -16,7 +16,7 @@ export function randomBelow(random: Random, below: number): number {
   return Math.floor(random.next() * below)
 }
 
-/** Fisher-Yates, in place; returns the same array. */
+/** Shuffles an array in place (Fisher-Yates), and returns it. */
 export function shuffle<T>(random: Random, items: T[]): T[] {
   for (let i = items.length - 1; i > 0; i--) {
     const j = randomBelow(random, i + 1)

@@ -5,7 +5,10 @@
  * returns the keys.
  */
 
-/** Shorter keys can be guessed. HMAC-SHA-256 would hash longer ones first. */
+/**
+ * The length limits of a key. Shorter keys can be guessed, and HMAC-SHA-256 would hash longer ones
+ * down first.
+ */
 export const MIN_SECRET_BYTES = 16
 export const MAX_SECRET_BYTES = 64
 export const MAX_KEYS = 8
@@ -65,7 +68,7 @@ export class SecretKeys {
     return SecretKeys.parse(lines.filter((line) => line !== '' && !line.startsWith('#')))
   }
 
-  /** In the order of `parse`. */
+  /** Returns the keys, in the order in which they were parsed. */
   bytes(): readonly Buffer[] {
     return this.#keys
   }

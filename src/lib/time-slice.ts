@@ -7,7 +7,10 @@
  */
 import type { Clock } from './clock.ts'
 
-/** Maximum time for one client, plus one command. */
+/**
+ * The longest time for which one client is served. The command that is running then still
+ * completes.
+ */
 export const TIME_SLICE_MS = 2
 /** Number of short steps between two reads of the clock. */
 const STEPS_PER_CLOCK_READ = 16
@@ -27,12 +30,18 @@ export class TimeSlice {
     return this
   }
 
-  /** For use after each short step. Reads the clock only for every 16th call. */
+  /**
+   * Whether the slice is used up. Call this after each short step: it reads the clock only on every
+   * 16th call.
+   */
   over(): boolean {
     return ++this.#count % STEPS_PER_CLOCK_READ === 0 && this.overNow()
   }
 
-  /** For use after each step that may be long. */
+  /**
+   * Whether the slice is used up. Reads the clock every time, so call this after steps that may be
+   * long.
+   */
   overNow(): boolean {
     return this.#clock.now() >= this.#untilMs
   }

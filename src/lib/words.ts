@@ -8,7 +8,7 @@ export function listOf(names: readonly string[]): string {
   return names.length < 2 ? (names[0] ?? '') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
 }
 
-/** For example `1.9 s`, `34 s`, `5 min` or `2 h`. */
+/** Formats a duration, for example `1.9 s`, `34 s`, `5 min` or `2 h`. */
 export function durationOf(ms: number): string {
   if (ms < 100) return `${Math.max(1, Math.round(ms))} ms`
   if (ms < 10_000) return `${(ms / 1000).toFixed(1)} s`
