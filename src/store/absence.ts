@@ -1,6 +1,6 @@
 /**
- * Absence: why a key is not in the store of this member. The evidence is a tombstone or an expired
- * entry, the removed keys, the invalidation rules, and the loss of the key's slot.
+ * Absence: explains why a key is not in the store of this member. The evidence is a tombstone or an
+ * expired entry, the table of removed keys, the invalidation rules, and the loss of the key's slot.
  */
 
 import { Entry } from '../model/entry.ts'
@@ -11,13 +11,13 @@ import type { Store } from './store.ts'
 
 /**
  * A flush and a lost slot leave no record of single keys. They explain every absent key, also one
- * that was never written, so they count as its reason only for this time.
+ * that was never written, so they are given as the reason only for this long.
  */
 const BULK_REASON_MS = 60 * 60_000
 
 /**
- * `lostMs` is when the slot of the key was lost in a failover, or 0. It is in stamp time, like the
- * result. `leadMs` is how far that is ahead of `physicalMs`. O(1).
+ * Returns when and why a key was removed. `lostMs` is when the key's slot was lost in a failover,
+ * or 0. `lostMs` and the result are in stamp time, which is `leadMs` ahead of `physicalMs`. O(1).
  */
 export function absenceOf(
   store: Store,
@@ -29,7 +29,7 @@ export function absenceOf(
 ): Removal {
   const nowMs = physicalMs + leadMs
   const found = new Entry()
-  // An invalidated entry moves to the removed keys during this call.
+  // Call `peek` before reading `removed`: it removes an invalidated entry and records it there.
   if (store.peek(key, 0, key.length, found)) {
     if (found.tombstone) return { reason: 'deleted', ms: found.ms }
     // The next sweep removes such an entry, so its tag was invalidated just now.
@@ -39,7 +39,8 @@ export function absenceOf(
   const recorded = removed.find(key)
   const flushedMs = Math.max(0, store.rules.databaseMs(databaseOf(key, 0)))
   const ruleMs = store.rules.latestMs(key, 0, key.length)
-  // A prefix can have more keys than there are records.
+  // An invalidated prefix can cover more keys than `removed` can hold, so the key's record may be
+  // gone. The rule is then the best explanation.
   const mayBeForgotten = recorded.reason === null && ruleMs > flushedMs && ruleMs < recorded.ms + PRECISION_MS
   const single: Removal = mayBeForgotten ? { reason: 'invalidated', ms: ruleMs } : recorded
   const bulk: Removal = lostMs > flushedMs ? { reason: 'lost', ms: lostMs } : { reason: 'flushed', ms: flushedMs }

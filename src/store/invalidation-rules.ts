@@ -14,7 +14,7 @@ import { KEPT_PREFIX_RULES, MAX_PREFIX_RULES } from './options.ts'
 import { PrefixRules } from './prefix-rules.ts'
 import type { Rules } from './store.ts'
 
-/** Below every stamp. */
+/** The stamp for a database that was never flushed. It is below every real stamp. */
 const NO_FLUSH: Stamp = { ms: -1, counter: 0 }
 
 export class InvalidationRules implements Rules {
@@ -43,7 +43,7 @@ export class InvalidationRules implements Rules {
     return rule !== null && isAtOrBelow(ms, counter, rule)
   }
 
-  /** `covers` for the rule of a database alone. */
+  /** Whether the last flush of a database covers an entry with this stamp. */
   flushes(database: number, ms: number, counter: number): boolean {
     return isAtOrBelow(ms, counter, this.#flushes[database] as Stamp)
   }
@@ -52,12 +52,15 @@ export class InvalidationRules implements Rules {
     return Math.max(0, this.databaseMs(databaseOf(key, start)), this.prefixes.latest(key, start, end)?.ms ?? 0)
   }
 
-  /** The milliseconds of the rule for a whole database. -1 without one. */
+  /** Returns the time of the last flush of a database, in ms since 1970, or -1. */
   databaseMs(database: number): number {
     return (this.#flushes[database] as Stamp).ms
   }
 
-  /** Returns false, without any change, if there is a rule for the same keys that is as late. */
+  /**
+   * Adds a rule. Returns false, without any change, if the same keys already have a rule with this
+   * or a later stamp.
+   */
   raise(rule: InvalidationRule): boolean {
     const { ms, counter } = rule
     if (rule.scope === 'prefix') {
@@ -71,7 +74,10 @@ export class InvalidationRules implements Rules {
     return true
   }
 
-  /** Forgets the rules for prefixes up to `oldMs`, and the oldest of too many up to `spreadMs`. */
+  /**
+   * Forgets the prefix rules with stamps up to `oldMs`. While there are too many rules, also
+   * forgets the oldest ones with stamps up to `spreadMs`.
+   */
   forget(oldMs: number, spreadMs: number): void {
     let left = this.prefixes.size
     for (const rule of [...this.prefixes].sort(compareStamps)) {

@@ -13,17 +13,26 @@ import { BELOW_DATABASE_0 } from '../model/stored-key.ts'
 import type { Indexes } from './indexes/indexes.ts'
 import { TableCursor } from './indexes/table-cursor.ts'
 
-/** Smaller steps would sort the same leaf of the index again and again. */
+/**
+ * The fewest entries that one step examines. Smaller steps would sort the same leaf of the index
+ * again and again.
+ */
 const MIN_STEPS = 256
 
 export class InvisibleEntries {
   readonly #indexes: Indexes
-  /** The first key with the first prefix of `Indexes.invisible` that was not examined yet. */
+  /**
+   * The key at which the scan of the first prefix in `Indexes.invisible` continues. `null` before
+   * that scan starts.
+   */
   #from: Buffer | null = null
   readonly #cursor: TableCursor
-  /** The number of prefixes that the present pass over all entries is for. 0: there is no pass. */
+  /**
+   * The number of prefixes in `Indexes.invisible` that the current pass over all entries cleans up.
+   * 0 if no pass is in progress.
+   */
   #passPrefixes = 0
-  /** By slot: 1 if it has no invisible entries. */
+  /** For each slot, 1 if its invisible entries were removed after the last rule was added. */
   readonly #isClean = new Uint8Array(SLOT_COUNT)
 
   constructor(indexes: Indexes) {
@@ -31,14 +40,15 @@ export class InvisibleEntries {
     this.#cursor = new TableCursor(indexes.tables)
   }
 
-  /** A rule has made entries with this prefix invisible. */
+  /** Schedules the removal of the entries with this prefix that a new rule has hidden. */
   add(prefix: Buffer): void {
     this.#indexes.invisible.push(prefix)
     this.#isClean.fill(0)
   }
 
   /**
-   * Examines at least `steps` entries, and returns the addresses of those that must be removed now.
+   * Examines the next `steps` or more entries, and returns the addresses of the invisible ones. The
+   * caller must remove these at once.
    */
   next(steps: number): readonly number[] {
     const { invisible, records } = this.#indexes
@@ -63,7 +73,7 @@ export class InvisibleEntries {
       invisible.shift()
       this.#from = null
     } else {
-      // The smallest key above the last one.
+      // Continue at the smallest key above the last examined one.
       this.#from = Buffer.concat([records.keyOf(stoppedAt), Buffer.alloc(1)])
     }
     return found
@@ -86,7 +96,9 @@ export class InvisibleEntries {
     this.#from = null
   }
 
-  /** The addresses of the invisible entries of a slot, which must be removed now. */
+  /**
+   * Returns the addresses of the invisible entries of a slot. The caller must remove these at once.
+   */
   inSlot(slot: number): readonly number[] {
     if (this.#indexes.invisible.length === 0 || this.#isClean[slot] === 1) return []
     this.#isClean[slot] = 1
@@ -98,14 +110,17 @@ export class InvisibleEntries {
     return found
   }
 
-  /** The store was cleared. */
+  /** Forgets the pending removals, after the store was cleared. */
   clear(): void {
     this.#indexes.invisible.length = 0
     this.#endPass()
   }
 }
 
-/** The prefix of all stored keys of a database. All other entries are visible for database 0. */
+/**
+ * Returns the prefix of all stored keys of a database. For database 0 it is empty, and so also
+ * matches other databases, which the rule itself leaves alone.
+ */
 export function prefixOfDatabase(database: number): Buffer {
   return database === 0 ? NO_BYTES : Buffer.of(0, database)
 }

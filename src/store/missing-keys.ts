@@ -18,10 +18,13 @@ interface Missing {
 }
 
 export class MissingKeys {
-  /** True until the first key is watched. Checked for every write. */
+  /** True until the first missing key is watched, so that writes can skip this table. */
   isUnused = true
   readonly #hashOf: (key: Buffer) => number
-  /** By hash, as a signed integer, which needs no memory on the heap. */
+  /**
+   * The newer generation of versions, by the hash of the key. The hash is a signed integer, which
+   * V8 does not allocate on the heap.
+   */
   #young = new Map<number, Missing>()
   #old = new Map<number, Missing>()
 
@@ -29,7 +32,10 @@ export class MissingKeys {
     this.#hashOf = hashOf
   }
 
-  /** The version of a key that has had no value since `watch`, or `null`. */
+  /**
+   * Returns the version that `watch` gave a key, or `null` if the key has had a value or its slot a
+   * new term since then.
+   */
   versionOf(key: Buffer, term: Stamp | null): Version | null {
     return this.#versionAt(this.#hashOf(key) | 0, term)
   }
@@ -39,7 +45,10 @@ export class MissingKeys {
     return missing !== undefined && compareStamps(missing.term, term ?? ZERO_STAMP) === 0 ? missing.version : null
   }
 
-  /** Returns the version of a key without a value. If it has none, it gets the version `unused`. */
+  /**
+   * Returns the version of a key that has no value. If the key has no version yet, it gets the one
+   * in `unused`.
+   */
   watch(key: Buffer, term: Stamp | null, unused: Version): Version {
     const hash = this.#hashOf(key) | 0
     const version = this.#versionAt(hash, term) ?? unused
@@ -52,7 +61,10 @@ export class MissingKeys {
     return version
   }
 
-  /** The key with this hash gets a value. Allocates nothing. */
+  /**
+   * Ends the version of the missing key with this hash, because the key gets a value. Allocates
+   * nothing.
+   */
   created(hash: number): void {
     this.#young.delete(hash | 0)
     this.#old.delete(hash | 0)

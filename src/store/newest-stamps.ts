@@ -1,7 +1,7 @@
 /**
  * Newest stamps: the highest stamp of all entries, and the highest milliseconds of each slot and
- * database. A flush of everything is therefore detected without examining any entry, and a flush of
- * nearly everything examines only the slots with recent writes.
+ * database. A flush that covers every entry is therefore detected without examining any. After
+ * another flush, only the slots with later writes are counted again.
  */
 
 import type { Entry } from '../model/entry.ts'
@@ -18,7 +18,7 @@ export class NewestStamps {
   #counter = 0
   readonly #msIn = new Float64Array(DATABASE_NUMBERS).fill(-1)
   readonly #msOf = new Float64Array(SLOT_COUNT)
-  /** Stores what was read ahead, so that the compiler keeps the reads. */
+  /** Stores the prefetched values, so that the compiler does not remove the reads. */
   readonly #fetched = new Float64Array(1)
 
   constructor(indexes: Indexes) {
@@ -30,9 +30,10 @@ export class NewestStamps {
     return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
   }
 
-  /** Whether every entry was flushed with its database. */
+  /** Whether the flushes of their databases cover all stored entries. */
   get areFlushed(): boolean {
-    // An entry in the last millisecond may have a higher counter.
+    // An entry from the same millisecond as the flush may have a higher counter, so it does not
+    // count as flushed.
     return this.#msIn.every((ms, database) => ms < this.#indexes.rules.databaseMs(database) || ms === -1)
   }
 
@@ -45,14 +46,16 @@ export class NewestStamps {
     return this.#msIn[database] !== -1
   }
 
-  /** The slots that may have entries above the last flush of a database. */
+  /**
+   * Yields the slots that may have entries that were written after the last flush of a database.
+   */
   *slotsAboveFlush(database: number): Generator<number, void, undefined> {
     const ms = this.#indexes.rules.databaseMs(database)
     if ((this.#msIn[database] as number) < ms) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) if ((this.#msOf[slot] as number) >= ms) yield slot
   }
 
-  /** Must be called for every stored entry. */
+  /** Records the stamps of an entry. Must be called for every entry that is stored. */
   note(slot: number, entry: Entry): void {
     const { key, keyStart, ms, counter } = entry
     const database = databaseOf(key, keyStart)

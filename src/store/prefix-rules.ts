@@ -13,7 +13,7 @@ const SEED = 0x811c9dc5
 const PRIME = 0x01000193
 
 export class PrefixRules {
-  /** By the hash of the prefix. */
+  /** The rules, grouped by the hash of their prefix. */
   readonly #rules = new Map<number, readonly PrefixRule[]>()
   /** The lengths of all prefixes, in ascending order. */
   #lengths: readonly number[] = []
@@ -21,7 +21,10 @@ export class PrefixRules {
   readonly #counts = new Map<number, number>()
   size = 0
 
-  /** Returns false, without any change, if there is a rule with this prefix that is as late. */
+  /**
+   * Adds a rule. Returns false, without any change, if its prefix already has a rule with this or a
+   * later stamp.
+   */
   raise(rule: PrefixRule): boolean {
     const hash = hashOf(rule.prefix)
     const rules = this.#rules.get(hash) ?? []
@@ -36,7 +39,7 @@ export class PrefixRules {
     for (const rules of this.#rules.values()) yield* rules
   }
 
-  /** Removes a rule of this table. */
+  /** Removes a rule, which must be an object from this table. */
   delete(rule: PrefixRule): void {
     const hash = hashOf(rule.prefix)
     const others = (this.#rules.get(hash) ?? []).filter((other) => other !== rule)

@@ -17,7 +17,10 @@ const REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'conflict'] as 
 const REASON_CODES = 8
 
 const BUCKET = 8
-/** Two words: the fingerprint, and the time with the reason. A bucket is one cache line. */
+/**
+ * A record has two 32-bit words: the key's fingerprint, and the time with the reason. So a bucket
+ * fills one cache line.
+ */
 const RECORD_WORDS = 2
 const BUCKET_WORDS = BUCKET * RECORD_WORDS
 const MAX_BUCKETS = 2 ** 17
@@ -26,10 +29,13 @@ const HASH = new HalfSipHash(1, 2)
 export class RemovedKeys {
   readonly #sinceMs: number
   readonly #buckets: number
-  /** Times are seconds since `#sinceMs`, from 1 on, times eight, plus the number of the reason. */
+  /**
+   * The records. The second word of each is 8 times the seconds since `#sinceMs` (at least 1), plus
+   * the index of the reason.
+   */
   readonly #words: Uint32Array
 
-  /** `nowMs` is the time from which on all removals are reported. */
+  /** `nowMs` is the time from which on the caller adds every removal. */
   constructor(maxMemoryBytes: number, nowMs: number) {
     const buckets = Math.floor((maxMemoryBytes * REMOVED_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
     this.#sinceMs = nowMs
@@ -41,7 +47,10 @@ export class RemovedKeys {
     return this.#words.byteLength
   }
 
-  /** Allocates nothing. */
+  /**
+   * Records the removal of a key, in place of its earlier record or the oldest one in its bucket.
+   * Allocates nothing.
+   */
   add(key: Bytes, start: number, end: number, reason: (typeof REASONS)[number], ms: number): void {
     const words = this.#words
     const hash = HASH.of(key, start, end)
@@ -58,7 +67,10 @@ export class RemovedKeys {
     words[oldest + 1] = Math.max(1, Math.floor((ms - this.#sinceMs) / 1000)) * REASON_CODES + REASONS.indexOf(reason)
   }
 
-  /** The last removal of a key, or the time since which it was not removed. */
+  /**
+   * Returns the last recorded removal of a key. Without a record, the reason is `null`, and `ms` is
+   * how far back the records reach.
+   */
   find(key: Bytes): Removal {
     const words = this.#words
     const hash = HASH.of(key, 0, key.length)

@@ -82,19 +82,26 @@ import {
 } from './store.ts'
 
 /**
- * Memory for the inner nodes of the indexes: a fixed part for the first nodes, and a part of the
- * total. An entry and its indexes take at least 73 bytes, of which these are at most one.
+ * The memory that is set aside for the inner nodes of the indexes, which are outside the arena: a
+ * fixed amount, and a share of the limit. An entry with its indexes takes at least 73 bytes, of
+ * which at most one is in inner nodes.
  */
 const FIRST_NODES_BYTES = 8 * 1024
 const DIRECTORY_SHARE = 1 / 73
 
-/** Longer buffers are not remembered, because that would keep them from being collected. */
+/**
+ * `#isOutside` does not cache longer buffers, because the reference would keep them from being
+ * garbage collected.
+ */
 const MAX_OUTSIDER_BYTES = 64 * 1024
 
-/** An entry that uses less of a segment of its own moves to a smaller block. */
+/** An entry that uses less than this share of its own segment moves to a smaller block. */
 const MIN_OWN_USE = 7 / 8
 
-/** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
+/**
+ * The number of entries that an invalidation of tags examines synchronously. Sweeps do the rest, if
+ * there is any.
+ */
 const TAG_STEPS = 256
 
 export class SlabStore implements Store {
@@ -119,7 +126,7 @@ export class SlabStore implements Store {
   readonly #scanned = new Entry()
   readonly #invalid = new Entry()
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
-  /** The number of the rule whose entries are being read from the tag index. */
+  /** The number of the tag rule that is being applied to the entries in the tag index. */
   #tagRule = 0
   /** The last two buffers that were found to be outside the arena, often of a key and a value. */
   #outsider: Buffer = NO_BYTES
@@ -133,7 +140,9 @@ export class SlabStore implements Store {
   #maxMemoryBytes: number
   #peakBytes = 0
   #isOverdrawing = false
-  /** Invalidates `EntryHandle`s. */
+  /**
+   * Incremented when entries may have been moved or removed, which invalidates all `EntryHandle`s.
+   */
   #revision = 0
   /** The slot and the hash at which `dropSlot` continues. */
   #droppedSlot = -1
@@ -316,7 +325,8 @@ export class SlabStore implements Store {
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
-    // A value that was changed in place is not copied.
+    // A value that was changed in place needs no protective copy if the record can stay where it
+    // is.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)
     const mark =
@@ -355,14 +365,20 @@ export class SlabStore implements Store {
     return 'full'
   }
 
-  /** Commands can come faster than the sweeps make room, so each one does its part of that work. */
+  /**
+   * Announces that a collection will grow, and clears some memory for it. Commands can arrive
+   * faster than sweeps make room, so each command does a part of that work.
+   */
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
     this.#evictor.expect(address, Math.ceil(growthBytes / GRANULE_BYTES), nowMs)
     this.#revision++
     this.#evictor.prepareExpected(nowMs, Math.min(end - start, MAKE_ROOM_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
 
-  /** Applies an entry under a higher limit. `sweep` releases the memory when enough is free. */
+  /**
+   * Stores an entry under a temporarily raised memory limit. `sweep` later releases the extra
+   * memory.
+   */
   #overdraw(entry: Entry, nowMs: number, slot: number, delta: Delta | undefined): ApplyOutcome {
     const limitBytes = this.#maxMemoryBytes
     this.#isOverdrawing = true
@@ -499,8 +515,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * O(log n) for the first entry and O(1) for each further one. With a rare suffix, O(matches) for
-   * the first and O(log n) for each further one.
+   * Searches the sorted indexes. O(log n) for the first entry and O(1) for each further one. With a
+   * rare suffix, O(matches) for the first and O(log n) for each further one.
    */
   search(
     query: SearchQuery,
@@ -529,7 +545,10 @@ export class SlabStore implements Store {
     })
   }
 
-  /** In ascending order of hashes. `visit` must not change the store. O(1) per entry. */
+  /**
+   * Visits the entries of a slot in ascending order of their hashes. `visit` must not change the
+   * store. O(1) per entry.
+   */
   scanSlot(
     slot: number,
     from: number | null,
@@ -610,8 +629,8 @@ export class SlabStore implements Store {
       this.#droppedTo = hash
       return leaving.push(address) > 0
     }
-    // Continues after the buckets that the last call has emptied. Entries that were added before
-    // that position are found at the end.
+    // Continue after the buckets that the last call has emptied. If too few entries follow, start
+    // again at hash 0 to find those that were added meanwhile.
     if (slot !== this.#droppedSlot) this.#droppedTo = 0
     this.#droppedSlot = slot
     tables.visit(slot, this.#droppedTo, gather)
@@ -659,7 +678,7 @@ export class SlabStore implements Store {
       this.#invisible.add(rule.prefix)
       this.#indexes.search.use(PREFIX_INDEX, nowMs)
     }
-    // Often, this is all.
+    // Remove the first hidden entries now. Often there are no others for the sweeps.
     this.#removeHidden()
     this.#clearIfEmpty()
     return true
@@ -677,7 +696,8 @@ export class SlabStore implements Store {
     const added = rules.filter((rule) => tagRules.raise(rule, stampMs))
     if (added.length === 0) return
     this.log?.tagsInvalidated(added)
-    // The log on disk can have any number of rules.
+    // Replaying the log on disk can add any number of rules. If there are too many, apply all of
+    // them now, so that old ones can be forgotten.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
     if (isOverfull) tagRules.forget(Number.NEGATIVE_INFINITY, stampMs)
@@ -688,7 +708,8 @@ export class SlabStore implements Store {
     const spreadMs = this.#agedMs(nowMs, MIN_RULE_MS)
     const { invisible, rules, tagRules } = this.#indexes
     tagRules.forget(oldMs, spreadMs)
-    // Entries that wait for their removal must stay invisible.
+    // Keep the prefix rules while hidden entries wait for their removal, or these would become
+    // visible again.
     if (invisible.length === 0) rules.forget(oldMs, spreadMs)
   }
 
@@ -728,7 +749,10 @@ export class SlabStore implements Store {
     return this.#advisor.projection(nowMs)
   }
 
-  /** Looks the key up again if the store has changed. */
+  /**
+   * Returns the address of the entry for request `i`. Looks the key up again if the store has
+   * changed since `lookUpBatch`.
+   */
   #addressAt(batch: RequestBatch, i: number): number {
     if (batch.revision === this.#revision) return batch.address[i] as number
     const { buffer, keyStart, keyEnd, slot, hash } = batch
@@ -765,7 +789,9 @@ export class SlabStore implements Store {
     return true
   }
 
-  /** Replaces the pinned entry. */
+  /**
+   * Replaces the entry at `Evictor.pinned` by `entry`. Returns false if there is not enough memory.
+   */
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
     const granules = records.granulesFor(entry)
@@ -787,7 +813,10 @@ export class SlabStore implements Store {
     return true
   }
 
-  /** Writes a record. A large value stays in the buffer of the block, or one given away. */
+  /**
+   * Writes a record. A value of at least `OWN_BUFFER_BYTES` needs no copy to a new buffer if it is
+   * already in the block's buffer, or if its buffer was given to the store.
+   */
   #write(block: number, entry: Entry, writer: number): void {
     const { arena, records } = this.#indexes
     const { value, valueStart, valueEnd } = entry
@@ -803,7 +832,10 @@ export class SlabStore implements Store {
     records.write(block, entry, writer)
   }
 
-  /** Whether the memory of a buffer may become a segment of this length. */
+  /**
+   * Whether the store may take over the buffer of a value as a segment of `bytes`. The buffer must
+   * have been given away, and must waste little memory.
+   */
   #mayAdopt(value: Buffer, bytes: number): boolean {
     const { byteLength } = value.buffer
     const fits = value.byteOffset === 0 && bytes <= byteLength && bytes > byteLength * MIN_OWN_USE
@@ -811,8 +843,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * The block that replaces the pinned one, which shares its segment: the same or another one. 0 if
-   * there is not enough memory. Only the growth must be free: the reserve has room for both.
+   * Returns the block for overwriting the pinned entry, which is in a shared segment: its own block
+   * or a new one, or 0 without enough memory. Only the growth must be free, because the reserve can
+   * hold both blocks during the write.
    */
   #blockFor(granules: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
@@ -830,8 +863,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * `#blockFor` if the pinned block has a segment of its own. The write releases this segment, so
-   * the new block may use its part of the limit. A smaller value is never refused.
+   * Returns the block for overwriting a pinned entry that has a segment of its own, or 0. The write
+   * releases that segment, so the new block may use its share of the limit. A smaller value is
+   * never refused.
    */
   #blockForOwn(granules: number): number {
     const { arena } = this.#indexes
@@ -861,8 +895,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the entry, or 0 after removing it if a rule has made it invisible. Used where `get`
-   * would not be enough, because a change of the entry follows.
+   * Applies pending invalidations to an entry before it is changed. Returns its address, or 0 if a
+   * rule has hidden it and it is now removed.
    */
   #withoutInvisible(address: number): number {
     if (address !== 0 && this.#indexes.hasInvalidTag(address)) this.#end(address)
@@ -872,7 +906,10 @@ export class SlabStore implements Store {
     return 0
   }
 
-  /** `#withoutInvisible`, whose result `handle` keeps for `apply`. */
+  /**
+   * Applies pending invalidations to a found entry, and saves the result in `handle` for a
+   * following `apply`.
+   */
   #forChange(found: number, hash: number, handle: EntryHandle | undefined): number {
     const address = this.#withoutInvisible(found)
     if (handle === undefined) return address
@@ -882,7 +919,7 @@ export class SlabStore implements Store {
     return address
   }
 
-  /** Examines up to `steps` entries for new rules for tags. Returns whether there are more. */
+  /** Applies new tag rules to up to `steps` stored entries. Returns whether work remains. */
   #applyTagRules(steps: number): boolean {
     const { tagRules, tags } = this.#indexes
     for (let left = steps; left > 0 && tagRules.applied < tagRules.last; left--) {
@@ -899,7 +936,10 @@ export class SlabStore implements Store {
     return tagRules.applied < tagRules.last
   }
 
-  /** Replaces an entry in its block by `endOf` it. Its tags leave room for the expiry. */
+  /**
+   * Turns an entry whose tag was invalidated into an expired one without a value, in place. The
+   * space of its tags is enough for the expiry.
+   */
   #end(address: number): void {
     const { arena, records, writers } = this.#indexes
     const slot = this.#indexes.slotOfEntry(address)
@@ -937,14 +977,14 @@ export class SlabStore implements Store {
     this.#indexes.arena.free(address)
   }
 
-  /** An empty store releases its memory. */
+  /** Releases all memory of the store if it has no entries. */
   #clearIfEmpty(): void {
     if (this.#indexes.entries === 0) this.clear()
   }
 
   /**
-   * Returns the entry, or a copy if its bytes are in the arena, where they could be moved or
-   * overwritten. That does not happen to a large value.
+   * Returns the entry, or a copy if its bytes are in the arena, where the write could move or
+   * overwrite them. A value with a buffer of its own stays valid, and needs no copy.
    */
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
@@ -954,8 +994,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Buffers never change their memory. The check costs half as much as a write, and the buffer is
-   * usually one of the last two.
+   * Whether a buffer is outside the arena. The check costs half as much as a write, so the last two
+   * such buffers are cached. That is safe because a buffer never changes its memory.
    */
   #isOutside(bytes: Buffer): boolean {
     if (bytes === this.#outsider || bytes === this.#earlierOutsider) return true
@@ -968,7 +1008,10 @@ export class SlabStore implements Store {
   }
 }
 
-/** The same version as an expired entry, which only its primary removes. */
+/**
+ * Returns the replacement for an entry whose tag was invalidated: the same version, but expired and
+ * without a value. Only the primary removes it.
+ */
 function endOf(entry: Entry): Entry {
   return entry.copy(false).markTagInvalidated()
 }
@@ -977,7 +1020,7 @@ function arenaBytesFor(maxMemoryBytes: number): number {
   return Math.max(0, maxMemoryBytes * (1 - DIRECTORY_SHARE) - FIXED_BYTES - FIRST_NODES_BYTES)
 }
 
-/** Returns a power of two. */
+/** Returns the segment size for a memory limit, which is a power of two. */
 function segmentBytesFor(maxMemoryBytes: number): number {
   const share = 2 ** Math.floor(Math.log2(Math.max(1, maxMemoryBytes / SEGMENTS)))
   return Math.min(MAX_SEGMENT_BYTES, Math.max(MIN_SEGMENT_BYTES, share))

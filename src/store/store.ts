@@ -53,8 +53,8 @@ export type RandomKeyOutcome = 'found' | 'none' | 'unfinished'
 export type { EvictionPolicy }
 
 /**
- * Entries of this size or more need `Store.makeRoom`. For smaller ones, `apply` evicts at most a
- * few hundred entries.
+ * The caller should call `Store.makeRoom` before it stores an entry of this size or more. For a
+ * smaller entry, `apply` evicts at most a few hundred others.
  */
 export const MAKE_ROOM_BYTES: number = 32 * 1024
 
@@ -65,34 +65,41 @@ export interface StoreOptions {
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
-   * The highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. Rules age by
-   * it. Default: `nowMs - ageMs`, which is right for a clock that never steps.
+   * Returns the highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. It decides when
+   * invalidation rules are forgotten. Default: `nowMs - ageMs`, which is right for a clock that
+   * never steps.
    */
   readonly agedMs?: (nowMs: number, ageMs: number) => number
-  /** How far stamps are ahead of the `nowMs` of calls (`model/hybrid-clock.ts`). Default: 0. */
+  /**
+   * Returns how far stamp time is ahead of the `nowMs` that callers pass (`model/hybrid-clock.ts`).
+   * Default: 0.
+   */
   readonly leadMs?: () => number
   /**
-   * Called while the store changes, so it must not call the store. The entry is valid during the
-   * call.
+   * Called when an entry is evicted or expires, or a tombstone is collected. The store is changing,
+   * so the callback must not call it. The entry is valid during the call.
    */
   readonly onDrop?: (entry: Entry, slot: number, reason: DropReason) => void
   /**
-   * The rule for a tag has ended an entry. Called like `onDrop`, which follows when the entry is
-   * removed as an expired one.
+   * Called when the invalidation of a tag makes an entry expire. `onDrop` follows when the entry is
+   * removed. The callback must not call the store.
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
   /**
-   * A read that the other copies of the entry should learn of (`eviction/access-epochs.ts`), with
-   * the new access mark. Called like `onDrop`.
+   * Called for a read that the other copies of the entry should learn of
+   * (`eviction/access-epochs.ts`), with the new access mark. The callback must not call the store.
    */
   readonly onAccess?: (entry: Entry, slot: number, accessMark: number) => void
-  /** The rule for a prefix or a database removes an entry. Called like `onDrop`. */
+  /**
+   * Called when an invalidation rule for a prefix or a database removes an entry. The callback must
+   * not call the store.
+   */
   readonly onInvalidated?: (entry: Entry) => void
   /** Memory outside the store that counts against its limit, in bytes. Default: 0. */
   readonly reservedBytes?: number
 }
 
-/** Names that end in `Total` are counted since the start. */
+/** The statistics of a store. Fields that end in `Total` count since the start of the process. */
 export interface StoreStats {
   /** Live entries, and expired ones that were not removed yet. Without tombstones. */
   readonly entries: number
@@ -127,19 +134,25 @@ export interface SlotDigest {
   readonly low: number
 }
 
-/** Information about an entry. */
+/** The memory use and access statistics of an entry. */
 export interface EntryInfo {
   /** Memory including its part of the indexes. */
   readonly bytes: number
   /** Time since the last access in ms, exact to 8 ms. */
   readonly idleMs: number
-  /** The number of reuses, 0 to 3. `null` if the policy ignores them. */
+  /**
+   * How often the entry was used again after it was written, 0 to 3. `null` if the eviction policy
+   * ignores this.
+   */
   readonly frequency: number | null
 }
 
 /** The table of invalidation rules. */
 export interface Rules extends Iterable<InvalidationRule> {
-  /** There is no room for a further prefix in the next seconds. */
+  /**
+   * Whether the table has so many prefixes that clients cannot invalidate another one for some
+   * seconds.
+   */
   readonly isFull: boolean
   /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
   readonly highest: Stamp
@@ -154,21 +167,23 @@ export interface Rules extends Iterable<InvalidationRule> {
 export interface Store {
   /**
    * Returns the live entry of a key in `into`, and counts an access. Returns false, with `into`
-   * unchanged, for a missing, deleted or expired key. The slot, and the position from a `peek` at
-   * this key, can be passed. O(1).
+   * unchanged, for a missing, deleted or expired key. Passing the key's `slot`, or the `handle`
+   * from a `peek`, saves work. O(1).
    */
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
-  /** Decide which reads are passed to `onAccess`. */
+  /** The access epochs. Only the first read of an entry in each epoch is passed to `onAccess`. */
   readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith'>
 
-  /** Counts a read that another copy has served as an access. O(1). */
+  /** Counts an access to an entry, for a read that another member's copy has served. O(1). */
   touch(key: Buffer, start: number, end: number, nowMs: number): void
 
-  /** Takes over the last access and the reuses of an entry from another copy. O(1). */
+  /**
+   * Sets the last access and the reuse count of an entry to those of another member's copy. O(1).
+   */
   setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
 
-  /** The keys for which `get` and `getAt` have returned true, and false. */
+  /** Samplers of the keys that `get` and `getAt` have found, and have not found. */
   readonly hits: KeySampler
   readonly misses: KeySampler
 
@@ -181,23 +196,23 @@ export interface Store {
   /** Looks up the keys of a batch together, which is faster than one by one. O(keys). */
   lookUpBatch(batch: RequestBatch): void
 
-  /** `get` for request `i` after `lookUpBatch`. O(1). */
+  /** Like `get`, for request `i` of a batch after `lookUpBatch`. O(1). */
   getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean
 
-  /** `peek` for request `i`. O(1). */
+  /** Like `peek`, for request `i` of a batch after `lookUpBatch`. O(1). */
   peekAt(batch: RequestBatch, i: number, into: Entry, handle: EntryHandle): boolean
 
   /**
-   * `peek` for request `i`, only for use with `apply`: `handle` has the stamp of the stored entry.
-   * O(1).
+   * Like `peekAt`, but reads only the stamp of the stored entry, into `handle`, for a following
+   * `apply`. O(1).
    */
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
 
   /**
-   * Stores the entry if its version is above the stored one and no rule covers it. Copies all
-   * bytes, except as in `model/own-buffer.ts`. May evict others. The slot, and the position from a
-   * `peek` at this key, can be passed. The value can be that of the stored entry, changed in place.
-   * `delta` is for the log. O(1).
+   * Stores the entry if its version is above the stored one and no invalidation rule covers it. May
+   * evict other entries. Copies all bytes, except as described in `model/own-buffer.ts`. The value
+   * may be the stored one, changed in place. Passing the key's `slot`, or the `handle` from a
+   * `peek`, saves work. `delta` is passed on to the log. O(1).
    */
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 
@@ -211,22 +226,25 @@ export interface Store {
   /** Whether a further small entry can be stored. Evicts others if the policy allows that. */
   hasRoom(nowMs: number): boolean
 
-  /** False if an entry that grows by `moreBytes` to `bytes` would be refused. Removes nothing. */
+  /**
+   * Returns false if an entry that grows by `moreBytes` to a size of `bytes` would be refused.
+   * Removes nothing.
+   */
   mayGrow(moreBytes: number, bytes: number, nowMs: number): boolean
 
   /** The slots that the store evicts from. The set may change later. Default: all. */
   ownSlots: SlotSet
 
   /**
-   * The memory of copies that this member gives up if writes need it. Counts as evictable. Reads as
-   * 0 if the policy may evict all entries.
+   * The memory of copies of other members' slots that this member gives up if writes need it. The
+   * store counts it as evictable. Always 0 if the policy may evict all entries.
    */
   yieldingBytes: number
 
   /** The part of the limit that entries and their indexes can use. */
   readonly capacityBytes: number
 
-  /** The memory that a member with replicas keeps free for writes that are on their way. */
+  /** The memory that a member with replicas keeps free for replicated writes that are in flight. */
   readonly headroomBytes: number
 
   /** The bytes that can be added without an eviction. Negative if the reserve is in use. O(1). */
@@ -241,7 +259,9 @@ export interface Store {
   /** About the memory that an entry takes, with its part of the indexes. O(1). */
   bytesFor(entry: Entry): number
 
-  /** By how much the last `apply` has raised the used memory, apart from its evictions. */
+  /**
+   * The bytes that the last `apply` has added to the used memory, not counting what it has evicted.
+   */
   readonly growthBytes: number
 
   /** Whether the policy allows to evict a live entry like this one. */
@@ -251,31 +271,38 @@ export interface Store {
   readonly evictsAnyKey: boolean
 
   /**
-   * Evicts one entry from the part of `slots` that is in `ownSlots`, or removes an expired one, but
-   * not the key of `spared`. Returns its `bytesFor`, or 0 if none was found. Callers should pass
-   * the same set each time: a new one costs O(slots), a known one O(log n).
+   * Removes an expired entry, or evicts one from a slot that is in both `slots` and `ownSlots`.
+   * Never removes the key of `spared`. Returns the entry's size as in `bytesFor`, or 0 if none was
+   * found. Pass the same set object each time: a new one costs O(slots), a known one O(log n).
    */
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number
 
   /**
-   * The slot of the entry that the policy would evict from `slots`, own or not. -1 if there is
-   * none, or if the call has removed hidden entries instead.
+   * Returns the slot of the entry that the policy would evict from `slots`, including slots of
+   * other primaries. Returns -1 if there is none, or if the call has removed hidden entries
+   * instead.
    */
   victimSlot(slots: SlotSet, nowMs: number): number
 
   /** Whether entries that may not be evicted exceed the limit. O(1). */
   readonly isOverLimit: boolean
 
-  /** Groups writes. In an admitted unit, `apply` may exceed the limit by `MAX_OVERDRAFT_BYTES`. */
+  /**
+   * Groups the writes of a transaction or script. Once its first write is stored, `apply` may
+   * exceed the limit by `MAX_OVERDRAFT_BYTES` for the others.
+   */
   readonly unit: AtomicUnit
 
-  /** Whether the limit is exceeded so far that no further unit may add to that. May evict. */
+  /**
+   * Whether the memory limit is exceeded by so much that no further transaction or script may store
+   * values. May evict.
+   */
   isOverdrawn(nowMs: number): boolean
 
   /**
-   * Removes the entry if it has exactly this version, without a tombstone. Used when the primary
-   * has removed it. With `evictedMs`, it counts as evicted at this time, for the policy and for
-   * `projection`. O(1).
+   * Removes an entry that its primary has removed, if it has exactly this version. Leaves no
+   * tombstone. With `evictedMs`, the eviction policy and `projection` count it as evicted at that
+   * time. O(1).
    */
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
@@ -285,7 +312,7 @@ export interface Store {
    */
   prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean
 
-  /** The search indexes that this member has used recently, as bits. */
+  /** A bit mask of the search indexes that this member has used recently. */
   readonly usedIndexes: number
 
   /** Builds and keeps the `usedIndexes` of another member, whose slots this one may take over. */
@@ -329,7 +356,7 @@ export interface Store {
   /** Number of entries of a slot, including tombstones, expired and hidden ones. O(1). */
   slotEntries(slot: number): number
 
-  /** About the memory of these entries. O(1). */
+  /** The approximate memory of all entries of a slot, in bytes. O(1). */
   slotBytes(slot: number): number
 
   /** The milliseconds of the highest version that the slot has had, or 0. O(1). */
@@ -341,10 +368,13 @@ export interface Store {
    */
   slotLive(slot: number, database: number): number
 
-  /** Number of those that have an expiry. O(1). */
+  /** The number of entries with an expiry in a slot and database. O(1). */
   slotExpiring(slot: number, database: number): number
 
-  /** The versions of watched keys without a value. `apply` ends them. */
+  /**
+   * The versions that WATCH has given to keys without a value. Storing a value ends the key's
+   * version.
+   */
   readonly missing: Pick<MissingKeys, 'versionOf' | 'watch'>
 
   /** False if no key of the slot has a lease. O(1). */
@@ -362,8 +392,9 @@ export interface Store {
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null
 
   /**
-   * Updated with every change. O(1), but if `hasHiddenEntries`, those of the slot are removed
-   * first. A slot with more than `SLOT_ENTRIES_PER_TURN` keeps them, and they count.
+   * Returns the digest of a slot, in O(1). If entries hidden by an invalidation rule remain, first
+   * removes those of the slot. In a slot with more than `SLOT_ENTRIES_PER_TURN` entries, they stay
+   * and count in the digest.
    */
   slotDigest(slot: number): SlotDigest
 
@@ -389,9 +420,10 @@ export interface Store {
   readonly highestStamp: Stamp
 
   /**
-   * Adds a rule: hides the entries that it covers at once, and rejects them from now on. They are
-   * removed without events, by the next calls of `sweep` or when their memory is needed. Until
-   * then, those of a prefix count in `stats` and `slotLive`. Returns false if the rule is known.
+   * Adds an invalidation rule, which at once hides the entries that it covers, and rejects them
+   * from now on. They are removed without events, by the next sweeps or when their memory is
+   * needed. Until then, entries hidden by a prefix count in `stats` and `slotLive`. Returns false
+   * if the rule is already known.
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 
@@ -404,31 +436,35 @@ export interface Store {
   readonly tagRules: Readonly<Pick<TagRules, 'last' | 'applied' | 'isFull' | 'latest' | 'after'>>
 
   /**
-   * Adds rules for tags, and hides the entries that they cover at once. These entries, and those
-   * that arrive later, keep their version, lose their value and are `isTagInvalidated`: some
-   * hundred now, the others in the next calls of `sweep`.
+   * Adds invalidation rules for tags, and hides the entries that they cover at once. These entries,
+   * and any that arrive later, keep their version, lose their value and count as expired
+   * (`Entry.isTagInvalidated`). A few hundred are converted now, the others by the next sweeps.
    */
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
 
   /**
-   * Removes the rules for prefixes and tags older than `RULE_MS`, and the oldest of too many.
-   * Entries below them are accepted again. With `keepsOld`, only the number of rules counts.
+   * Forgets the rules for prefixes and tags that are older than `RULE_MS`, and the oldest rules if
+   * there are too many. Entries that they covered are accepted again. With `keepsOld`, rules are
+   * not forgotten for their age.
    */
   forgetRules(nowMs: number, keepsOld?: boolean): void
 
   setEvictionPolicy(policy: EvictionPolicy): void
 
   /**
-   * Changes the memory limit. After a lower one, `sweep` evicts entries if all slots are own ones,
-   * and releases the memory that has become free.
+   * Changes the memory limit. After a lower one, `sweep` releases the memory that has become free.
+   * It also evicts entries if this member is the primary of all slots.
    */
   setMaxMemory(bytes: number): void
 
-  /** Gets all later changes. */
+  /** The log on disk, which gets all changes from the time it is set. */
   log: StoreLog | null
 
   stats(): StoreStats
 
-  /** The recent misses of `get` and `getAt`, and those with more memory. O(1). */
+  /**
+   * Returns the recent misses of `get` and `getAt`, and an estimate of the misses with more memory.
+   * O(1).
+   */
   projection(nowMs: number): MissProjection
 }

@@ -19,10 +19,13 @@ interface KnownRule extends TagRule {
 export class TagRules {
   /** The number of the last rule. 0 before the first. */
   last = 0
-  /** No stored entry is covered by a rule up to this number. */
+  /** The rules up to this number have been applied to all stored entries. */
   applied = 0
   readonly #byHash = new Map<number, KnownRule>()
-  /** In the order of their numbers. Up to half of them were replaced by later ones. */
+  /**
+   * The rules in the order of their numbers. Up to half of them may have been replaced by a later
+   * rule for the same tag.
+   */
   #rules: KnownRule[] = []
   readonly #hashes = new Float64Array(MAX_TAGS)
 
@@ -30,12 +33,15 @@ export class TagRules {
     return this.#byHash.size >= MAX_TAG_RULES
   }
 
-  /** There are more rules than the clients on two sides of a partition can create. */
+  /** Whether there are more rules than clients can create, even on both sides of a partition. */
   get isOverfull(): boolean {
     return this.#byHash.size > 2 * MAX_TAG_RULES
   }
 
-  /** Returns false, without any change, if the tag has a rule that is as late. */
+  /**
+   * Adds a rule. Returns false, without any change, if its tag already has a rule with this or a
+   * later stamp.
+   */
   raise(rule: TagRule, nowMs: number): boolean {
     const { hash, ms, counter } = rule
     const known = this.#byHash.get(hash)
@@ -59,13 +65,13 @@ export class TagRules {
     return latest
   }
 
-  /** Whether a tag of the item was invalidated after it was given. */
+  /** Whether a tag of the item was invalidated after the item got its tags. */
   covers(item: Item): boolean {
     const rule = this.latest(item)
     return rule !== null && compareStamps(tagStamp(item), rule) <= 0
   }
 
-  /** The first `most` rules above a number. O(log n + most). */
+  /** Returns the first `most` rules whose number is above `number`. O(log n + most). */
   after(number: number, most: number = Number.POSITIVE_INFINITY): readonly KnownRule[] {
     let low = 0
     for (let high = this.#rules.length; low < high; ) {
@@ -77,8 +83,8 @@ export class TagRules {
   }
 
   /**
-   * Forgets applied rules that were created up to `oldMs`, and the oldest of too many, if they were
-   * learned up to `spreadMs`.
+   * Forgets the rules with stamps up to `oldMs`, and the oldest rules if there are too many. Keeps
+   * any rule that is not applied yet or was learned after `spreadMs`.
    */
   forget(oldMs: number, spreadMs: number): void {
     let count = 0

@@ -1,10 +1,11 @@
 /**
  * Access epochs: select the reads that the other copies of an entry should learn of.
  *
- * Eviction needs the time of the last read only roughly, compared with the time in which the store
- * is replaced. So only the first read of an entry in each epoch is reported. An epoch ends when new
- * entries have filled `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. A primary also
- * ends its epoch if a replica has begun two meanwhile, because that store is replaced faster.
+ * Eviction needs only a rough time of the last read, relative to the time in which new entries
+ * replace the whole content of the store. So only the first read of an entry in each epoch is
+ * reported. An epoch ends when new entries have filled `EPOCH_SHARE` of the memory, or after
+ * `MAX_EPOCH_MS`. A primary also ends its epoch if a replica has begun two meanwhile, because the
+ * replica's content is replaced faster.
  */
 import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'
@@ -25,7 +26,10 @@ export class AccessEpochs {
     if (this.#insertedGranules >= limitGranules * EPOCH_SHARE) this.#begin(nowMs)
   }
 
-  /** `previousMs` is that of another member. */
+  /**
+   * Begins a new epoch if another member has begun two since this member's epoch began.
+   * `previousMs` is the start of that member's previous epoch.
+   */
   keepUpWith(previousMs: number, nowMs: number): void {
     if (this.#beganMs < Math.min(previousMs, nowMs)) this.#begin(nowMs)
   }

@@ -10,7 +10,10 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { SlotTables } from '../indexes/slot-tables.ts'
 
-/** Draws for each pass. Higher: fewer passes, and slots that were empty are left out for longer. */
+/**
+ * The most draws that one pass over the slots prepares. Higher: fewer passes, but a slot that was
+ * empty is left out for longer.
+ */
 const MAX_DRAWS = 4096
 const MIN_DRAWS = 16
 
@@ -23,14 +26,17 @@ export class EntrySampler {
   readonly #prepared = new Uint16Array(MAX_DRAWS)
   #left = 0
 
-  /** `slots` may change later. */
+  /** Samples from `slots`. The caller may change that set later. */
   constructor(tables: SlotTables, slots: SlotSet, random: Random) {
     this.#tables = tables
     this.#slots = slots
     this.#random = random
   }
 
-  /** Fills `into` with addresses. One may occur twice. Returns false if the slots are empty. */
+  /**
+   * Fills `into` with the addresses of random entries, possibly with repeats. Returns false if the
+   * slots are empty.
+   */
   sample(into: Uint32Array): boolean {
     for (let i = 0; i < into.length; ) {
       if (this.#left === 0 && !this.#prepare()) return false
@@ -38,14 +44,18 @@ export class EntrySampler {
       const at = Math.floor(draw)
       const slot = this.#prepared[at] as number
       this.#prepared[at] = this.#prepared[--this.#left] as number
-      // The fraction of the draw is random too.
+      // The fractional part of `draw` is a second random number, which selects the entry in the
+      // slot.
       const address = this.#slots.has(slot) ? this.#tables.entryAt(slot, draw - at) : 0
       if (address !== 0) into[i++] = address
     }
     return true
   }
 
-  /** O(slots). */
+  /**
+   * Picks the slots for the next draws, in proportion to their entries. Returns false if all are
+   * empty. O(slots).
+   */
   #prepare(): boolean {
     const [tables, slots] = [this.#tables, this.#slots]
     let entries = 0
@@ -53,7 +63,8 @@ export class EntrySampler {
     this.entries = entries
     if (entries === 0) return false
     const draws = Math.min(MAX_DRAWS, Math.max(MIN_DRAWS, entries >>> 1))
-    // In units of 1 / `draws` entries, so that no rounding error adds up.
+    // The distance to the next pick is counted in 1 / `draws` of an entry. That keeps it an
+    // integer, so no rounding error adds up.
     let untilNext = randomBelow(this.#random, entries)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!slots.has(slot)) continue

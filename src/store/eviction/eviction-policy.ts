@@ -2,18 +2,19 @@
  * Eviction policy: what the store remembers of an entry's accesses, and how evictable that makes
  * the entry.
  *
- * The mark of an entry has 32 bits: the time of its last access, exact to 8 ms, and its number of
- * reuses, up to three. Redis has a clock of one second, which cannot order the entries of a small
- * and busy store. All policies keep the same mark, so the policy can change at any time.
+ * The access mark of an entry has 32 bits: the time of its last access, exact to 8 ms, and its
+ * number of reuses, up to three. Redis has a clock of one second, which cannot order the entries of
+ * a small and busy store. All policies keep the same mark, so the policy can change at any time.
  *
  * - `lhd`: the entry with the lowest hit density is evicted first (`hit-density.ts`).
  * - `lfu`: the same, under the name of Redis.
  * - `lru`: the entry with the oldest access.
  * - `ttl`: the entry that expires first.
  *
- * Hit density cannot tell a lock from the many new keys that are never read. So each access starts
- * a grace period, which lasts until `GRACE_SHARE` of the entries has been evicted. Entries in their
- * grace period rank below all others, and in the order of LRU among themselves.
+ * Hit density cannot tell a new key that matters, such as a lock, from the many new keys that are
+ * never read. So each access starts a grace period, which lasts until `GRACE_SHARE` of the entries
+ * has been evicted. Entries in their grace period rank below all others, and in the order of LRU
+ * among themselves.
  *
  * The order is approximate: of a few random entries, the most evictable one is removed.
  */
@@ -25,11 +26,20 @@ import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 /** Which live entries may be evicted. */
 export type EvictionScope = 'all' | 'volatile' | 'none'
 
-/** The unit of the last access. Its 30 bits are right for an entry that is idle for 49 days. */
+/**
+ * The resolution of the time in an access mark. With 30 bits, idle times of up to 49 days are
+ * correct.
+ */
 const ACCESS_MS = 8
-/** The grace period moves on in this many steps. It is up to one step longer than its share. */
+/**
+ * The start of the grace period of recently used entries advances in this many steps. So the period
+ * is up to one step longer than `GRACE_SHARE`.
+ */
 const GRACE_STEPS = 8
-/** Scales an age to a rank below all ranks by hit density. */
+/**
+ * Scales the idle time of an entry in its grace period, so that it ranks below all entries that are
+ * ranked by hit density.
+ */
 const GRACE_RANK = 2 ** -80
 
 export class EvictionRanking {
@@ -37,9 +47,15 @@ export class EvictionRanking {
   readonly #ghosts: GhostTable
   scope: EvictionScope = 'none'
   #order: 'density' | 'lru' | 'ttl' = 'lru'
-  /** Until the first eviction, the ghost table is not read, and has no pages of memory. */
+  /**
+   * False until the first eviction. Until then, the ghost table is not read, so the operating
+   * system gives it no memory.
+   */
   hasGhosts = false
-  /** The times of the last steps, the oldest first. Later accesses are in their grace period. */
+  /**
+   * The times at which the grace period last advanced, oldest first. An entry that was accessed
+   * after the oldest one is protected from eviction.
+   */
   readonly #stepsMs = new Float64Array(GRACE_STEPS + 1).fill(Number.NEGATIVE_INFINITY)
   #victimsInStep = 0
 
@@ -53,17 +69,23 @@ export class EvictionRanking {
     this.#order = /-(lhd|lfu)$/.test(policy) ? 'density' : policy.endsWith('ttl') ? 'ttl' : 'lru'
   }
 
-  /** The mark of a new entry with this hash of its key. Counts as an access. */
+  /**
+   * Returns the access mark for a new entry. If its key was evicted recently, the entry gets its
+   * earlier reuse count back.
+   */
   onInsert(hash: number, nowMs: number): number {
     return accessTime(nowMs) + (this.hasGhosts ? this.#ghosts.take(hash) : 0)
   }
 
-  /** The mark of an entry after an access. */
+  /** Counts a hit, and returns the entry's new access mark. */
   onRead(mark: number, nowMs: number): number {
     return accessTime(nowMs) + this.#density.onHit(reusesOf(mark), age(mark, nowMs))
   }
 
-  /** The marks of the random entries for one eviction, and that of its victim. */
+  /**
+   * Feeds the hit density statistics with the access marks of one eviction's random samples and of
+   * its victim.
+   */
   onChoice(samples: Uint32Array, victim: number, nowMs: number, entries: number): void {
     if (this.#order !== 'density') return
     for (let i = 0; i < samples.length; i++) {
@@ -73,7 +95,10 @@ export class EvictionRanking {
     this.#density.onVictim(age(victim, nowMs), entries)
   }
 
-  /** One of the `entries` of the store was evicted, by this member or by its primary. */
+  /**
+   * Records that this member or the primary has evicted an entry. `entries` is the number of
+   * entries in the store.
+   */
   onEvicted(hash: number, mark: number, nowMs: number, entries: number): void {
     if (this.#order !== 'density') return
     this.hasGhosts = true
@@ -84,7 +109,9 @@ export class EvictionRanking {
     this.#stepsMs[GRACE_STEPS] = nowMs
   }
 
-  /** A higher rank is evicted sooner. */
+  /**
+   * Returns how evictable an entry is under the current policy. A higher rank is evicted sooner.
+   */
   evictionRank(mark: number, expiresAtMs: number, nowMs: number): number {
     if (this.#order === 'density') return this.#densityRank(mark, nowMs)
     return this.#order === 'ttl' ? -expiresAtMs : age(mark, nowMs)
@@ -92,20 +119,20 @@ export class EvictionRanking {
 
   #densityRank(mark: number, nowMs: number): number {
     const idle = Math.max(0, age(mark, nowMs))
-    // The access may be up to one unit more recent than its age says.
+    // The idle time is rounded, so the access may be up to `ACCESS_MS` more recent.
     const hasGrace = nowMs - (idle - 1) * ACCESS_MS > (this.#stepsMs[0] as number)
     return hasGrace ? (idle + 1) * GRACE_RANK : this.#density.rank(reusesOf(mark), idle)
   }
 
   /**
-   * Whether an entry is as evictable as the last victims, so that it can be evicted with a
-   * neighbour.
+   * Whether an entry of this rank is about as evictable as the recent victims, whose average rank
+   * is `ofVictims`. Such an entry may be evicted to join free memory.
    */
   isCold(rank: number, ofVictims: number): boolean {
     return this.#order === 'ttl' ? rank >= ofVictims : rank >= ofVictims / 2
   }
 
-  /** The reuses of an entry. `null` if the policy ignores them. */
+  /** Returns the reuse count in an access mark, or `null` if the policy ignores it. */
   frequency(mark: number): number | null {
     return this.#order === 'density' ? reusesOf(mark) : null
   }
@@ -129,7 +156,10 @@ function accessTime(nowMs: number): number {
   return ((nowMs / ACCESS_MS) << REUSE_BITS) >>> 0
 }
 
-/** In units of `ACCESS_MS`. Below 0 if the clock was set back. */
+/**
+ * Returns the time since the last access, in multiples of `ACCESS_MS`. Negative if the clock was
+ * set back.
+ */
 function age(mark: number, nowMs: number): number {
   return (accessTime(nowMs) - (mark & ~MAX_REUSES)) >> REUSE_BITS
 }

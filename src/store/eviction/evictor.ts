@@ -1,13 +1,13 @@
 /**
- * Evictor: provides free memory by evicting entries and by moving others together.
+ * Evictor: provides free memory by evicting entries and by compacting the others.
  *
- * A part of the memory stays free, so that entries can be moved and deleted even if nothing may be
- * evicted. If less is free, entries are evicted one at a time. If enough is free but no block is
- * large enough, the compactor joins free blocks (`compactor.ts`).
+ * A part of the memory, the reserve, stays free, so that entries can be moved and deleted even if
+ * nothing may be evicted. If less is free, entries are evicted one at a time. If enough is free but
+ * no block is large enough, the compactor joins free blocks (`compactor.ts`).
  *
- * A nearly full store that may evict all entries has a cheaper way. The evictor clears consecutive
- * blocks, starting with the best victim. Neighbours that are as evictable are removed too, and
- * others are moved. The cost is proportional to the requested size.
+ * A nearly full store that may evict all entries has a cheaper way. The evictor clears an extent of
+ * adjacent blocks, starting with the best victim. Neighbours that are as evictable are removed too,
+ * and others are moved. The cost is proportional to the requested size.
  *
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
  * between which other requests are executed. A collection cannot wait for that in the command that
@@ -46,18 +46,24 @@ import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
 
-/** Samples for one victim, at most. If none may be evicted, the evictor asks the expiry wheels. */
+/**
+ * The most random entries that are examined for one victim. If none of them may be evicted, the
+ * victim comes from an expiry wheel.
+ */
 const MAX_SAMPLES = 64
-/** Number of due entries to examine for an expired one. The sweeper handles the rest. */
+/**
+ * The most entries of the expiry wheel that an eviction examines to find an expired one. The
+ * sweeper handles the rest.
+ */
 const MAX_PENDING_LOOKS = 16
 /**
- * If the reserve is not free, as after a lower limit, a write evicts this much more than it needs.
- * `shrink` and later writes do the rest.
+ * If the reserve of free memory is in use, for example after the limit was lowered, a write evicts
+ * this much more than it needs. `shrink` and later writes free the rest.
  */
 const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
 /**
- * Number of blocks to clear at a time. Their entries move to the reserve, which is restored
- * afterwards.
+ * The number of adjacent blocks that one step clears for a large value. Their entries move into the
+ * reserve of free memory, which is restored after each step.
  */
 const CLEARED_TOGETHER = 16
 const MAKE_ROOM_GRANULES = MAKE_ROOM_BYTES / GRANULE_BYTES
@@ -69,39 +75,49 @@ export class Evictor {
   readonly #advisor: SizeAdvisor
   readonly #random: Random
   readonly #compactor: Compactor
-  /** Removes the next few hidden entries, and returns their number. */
+  /**
+   * Removes a few of the entries that an invalidation rule has hidden, and returns their number.
+   */
   readonly #removeHidden: () => number
-  /** Passed to `onDrop`. */
+  /** A reused object for the removed entry that is passed to `onDrop`. */
   readonly #dropped = new Entry()
   /**
-   * The block of the current write: the entry that is about to be overwritten, or the new block. It
-   * is not evicted. If it is moved, this address follows it.
+   * The address of the block that the current write uses: the entry that will be overwritten, or
+   * the new block. This block is never evicted. If it is moved, the address is updated.
    */
   pinned = 0
-  /** See `Store.ownSlots`. */
+  /** The slots from which this member may evict, because it is their primary. */
   ownSlots: SlotSet = SlotSet.all()
-  /** See `Store.yieldingBytes`. */
+  /**
+   * The memory of copies that this member gives up if writes need it. See `Store.yieldingBytes`.
+   */
   yieldingGranules = 0
   readonly #samplers = new WeakMap<SlotSet, EntrySampler>()
   #reserveGranules = 0
   /** The part of the reserve that the current write must leave free. */
   #keptGranules = 0
   /**
-   * The victim whose blocks are being cleared, and whether its neighbours may be evicted too. They
-   * may not for a tombstone or an expired entry.
+   * The victim whose extent is being cleared, and whether live entries in that extent may be
+   * evicted too. They may not if the victim is a tombstone or has expired.
    */
   #victim = 0
   #takesCold = false
   #nowMs = 0
-  /** The samples and their access values. */
+  /** The addresses of the sampled entries, and their access marks. */
   readonly #sampled = new Uint32Array(EVICTION_SAMPLES)
   readonly #marks = new Uint32Array(EVICTION_SAMPLES)
-  /** The block for the next large value, as far as it is cleared. 0: none. */
+  /** The block that has been cleared so far for the next large value, or 0. */
   #prepared = 0
-  /** The largest block that a collection will need soon, and when it was announced. 0: none. */
+  /**
+   * The size of the largest block that a growing collection will need soon, or 0, and when `expect`
+   * last announced it.
+   */
   #expectedGranules = 0
   #expectedMs = 0
-  /** Number of blocks that may still be cleared. Below 0, the limit was exceeded. */
+  /**
+   * The number of blocks that the current step may still clear. Negative if the step has stopped at
+   * this limit.
+   */
   #clearingsLeft = Number.POSITIVE_INFINITY
   /** The average eviction rank of the last victims. */
   #averageRank: number | null = null
@@ -134,8 +150,8 @@ export class Evictor {
   }
 
   /**
-   * Sets the time and the entry that must stay (0: none) for the following calls. `isCopy`: the
-   * entry of another primary may use half of the reserve.
+   * Sets the time and the block that must not be evicted (0: none) for the following calls. With
+   * `isCopy`, the write comes from another primary, and may use half of the reserve of free memory.
    */
   begin(nowMs: number, pinned: number, isCopy: boolean = false): void {
     this.#nowMs = nowMs
@@ -146,19 +162,25 @@ export class Evictor {
   }
 
   /**
-   * Whether some slots have other primaries. A write then evicts only for itself: catching up would
-   * take all the missing memory from `ownSlots`.
+   * Whether some slots have other primaries. A write then evicts only as much as it needs, because
+   * restoring the whole reserve would take all of that memory from this member's own slots.
    */
   get isShared(): boolean {
     return this.ownSlots.size < SLOT_COUNT
   }
 
-  /** Whether other members can free `granules` by evicting, or copies can yield them. */
+  /**
+   * Whether `granules` can become free later, when other primaries evict or this member gives up
+   * copies.
+   */
   othersMayFree(granules: number): boolean {
     return this.isShared && this.fits(granules) && this.#mayFree(granules)
   }
 
-  /** Evicts an entry of the slots, or an expired one. Returns its memory in bytes, or 0. */
+  /**
+   * Removes an expired entry, or evicts an entry of `slots`. Returns the freed bytes, or 0 if there
+   * is no victim.
+   */
   evictFrom(slots: SlotSet): number {
     const victim = this.#choose(slots)
     if (victim === 0 || (slots !== this.ownSlots && !this.#isIn(this.ownSlots, victim))) return 0
@@ -174,15 +196,17 @@ export class Evictor {
     return victim === 0 ? -1 : this.#indexes.slotOfEntry(victim)
   }
 
-  /** The policy has changed, so earlier ranks and a prepared block are useless. */
+  /**
+   * Forgets the average rank and the prepared block, which belong to the previous eviction policy.
+   */
   onPolicyChanged(): void {
     this.#release()
     this.#averageRank = null
   }
 
   /**
-   * After a lower limit: evicts entries, then moves the others together and releases the empty
-   * segments, in about `steps` steps of O(log n). Returns whether it must be called again.
+   * Brings the arena down to a lowered limit: evicts entries, compacts the others and releases
+   * empty segments. Takes about `steps` steps of O(log n). Returns whether it must be called again.
    */
   shrink(nowMs: number, steps: number): boolean {
     const { arena } = this.#indexes
@@ -198,19 +222,26 @@ export class Evictor {
     return arena.isOverLimit
   }
 
-  /** The entry at `address` will soon be replaced by one that is about `moreGranules` longer. */
+  /**
+   * Announces that the entry at `address` will soon grow by about `moreGranules`, so that memory
+   * can be prepared in advance.
+   */
   expect(address: number, moreGranules: number, nowMs: number): void {
     const { arena } = this.#indexes
-    // The write releases a segment of its own, so only the growth is needed, outside all segments.
+    // If the entry has a segment of its own, the write releases that segment. Then only the growth
+    // is needed, but as memory for a new segment.
     const granules = arena.isOwn(address)
       ? Math.max(moreGranules, arena.sharedGranules + 1)
       : arena.sizeOf(address) + moreGranules
-    // With a margin, so that the block is not prepared again for each slightly higher estimate.
+    // Add an eighth, so that the block is not prepared again for each slightly higher estimate.
     if (granules > this.#expectedGranules) this.#expectedGranules = granules + (granules >>> 3)
     if (2 * granules > this.#expectedGranules) this.#expectedMs = nowMs
   }
 
-  /** `prepare` for what was announced to `expect`. Returns whether it must be called again. */
+  /**
+   * Continues to clear memory for the growth that `expect` has announced. Returns whether it must
+   * be called again.
+   */
   prepareExpected(nowMs: number, steps: number, pinned: number = 0): boolean {
     if (this.#expectedGranules === 0) return false
     if (Math.abs(nowMs - this.#expectedMs) > EXPECTED_MS) {
@@ -222,12 +253,15 @@ export class Evictor {
     return !this.prepare(this.#expectedGranules, steps)
   }
 
-  /** A large collection is being copied. Others announce their growth again. */
+  /**
+   * Forgets the announced growth, because a large collection is being copied now. Other collections
+   * announce their growth again with their next command.
+   */
   endExpectation(): void {
     this.#expectedGranules = 0
   }
 
-  /** Whether a block of this size is possible in addition to the segment for the indexes. */
+  /** Whether a block of this size fits into an empty store, beside the reserve and the indexes. */
   fits(granules: number): boolean {
     const { arena } = this.#indexes
     const forIndexes = granules > arena.sharedGranules ? arena.segmentGranules : 0
@@ -235,8 +269,8 @@ export class Evictor {
   }
 
   /**
-   * Evicts entries until `granules` and the reserve are free, less `creditGranules`. If that is
-   * impossible, returns false and has evicted only expired entries.
+   * Evicts entries until `granules` minus `creditGranules` are free in addition to the reserve. If
+   * that is impossible, returns false and has removed only expired or hidden entries.
    */
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
@@ -254,12 +288,15 @@ export class Evictor {
     return true
   }
 
-  /** False if `makeRoom` would certainly fail. */
+  /** Returns false if `makeRoom` would certainly fail. Removes nothing. */
   mayProvide(granules: number): boolean {
     return this.#mayFree(granules) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
   }
 
-  /** `makeRoom` for an entry that grows by metadata only. It may use half of the reserve. */
+  /**
+   * `makeRoom` for an entry that grows only by metadata, such as an expiry. That growth may use
+   * half of the reserve.
+   */
   makeRoomInReserve(moreGranules: number): boolean {
     return this.makeRoom(moreGranules, this.#reserveGranules >>> 1)
   }
@@ -299,7 +336,10 @@ export class Evictor {
     return false
   }
 
-  /** `prepare` that evicts no more than the size of the value requires. */
+  /**
+   * Prepares a block by compaction, and evicts no more than the size of the value requires. Returns
+   * false if it must be called again.
+   */
   #prepareByMoving(granules: number, steps: number): boolean {
     this.#release()
     const needed = this.#indexes.arena.chargeOf(granules)
@@ -314,23 +354,32 @@ export class Evictor {
     return false
   }
 
-  /** Whether a block of this size is provided by evicting neighbours, instead of moving them. */
+  /**
+   * Whether a block of this size is provided by evicting an extent of adjacent entries, instead of
+   * by compaction.
+   */
   #clearsExtents(granules: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
-    // Clearing begins by evicting from `ownSlots`, which may have only a few hot keys.
+    // An extent starts at a victim from this member's own slots. If those have few entries, the
+    // victim may be a hot key, so compact instead.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
     return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * ROOMY_SHARE
   }
 
-  /** One step of the compactor for a block. Returns its work, or 0 if there is nothing to do. */
+  /**
+   * Runs one step of the compactor towards a free block of this size. Returns the work done, or 0
+   * if there is nothing to compact.
+   */
   #compact(granules: number): number {
-    // The compactor can move all other held blocks.
+    // Free the prepared block first. It is the only block that the compactor cannot move.
     this.#release()
     return this.#compactor.step(granules < MAKE_ROOM_GRANULES)
   }
 
-  /** Removes entries that no client can see. Returns the work, or 0 if there are none. */
+  /**
+   * Removes some hidden entries or an expired one. Returns the work done, or 0 if there are none.
+   */
   #removeDead(): number {
     if (this.#indexes.invisible.length > 0) return 1 + this.#removeHidden()
     const expired = this.#chooseExpired()
@@ -338,7 +387,10 @@ export class Evictor {
     return expired === 0 ? 0 : 1
   }
 
-  /** Removes the next victim, or some hidden entries. Returns their number. */
+  /**
+   * Removes some entries that an invalidation rule has hidden, or else the next victim. Returns
+   * their number.
+   */
   #evictOne(): number {
     const hidden = this.#indexes.invisible.length === 0 ? 0 : this.#removeHidden()
     if (hidden > 0) return hidden
@@ -348,7 +400,7 @@ export class Evictor {
     return 1
   }
 
-  /** The store was cleared. */
+  /** Forgets all state about the content of the store, after the store was cleared. */
   reset(): void {
     this.#prepared = 0
     this.#expectedGranules = 0
@@ -366,8 +418,8 @@ export class Evictor {
   }
 
   /**
-   * The memory that is free once everything evictable is removed, by this member or another one.
-   * Negative above the limit.
+   * The memory that would be free if this member and the other primaries removed everything
+   * evictable. Negative if the remaining entries exceed the limit.
    */
   get availableGranules(): number {
     const { arena, tombstones, volatile } = this.#indexes
@@ -402,8 +454,9 @@ export class Evictor {
   }
 
   /**
-   * Clears the next blocks for a large value. A value with a segment of its own needs a whole
-   * segment that was cleared and released. Returns false without progress.
+   * Extends the prepared block for a large value by clearing the next few blocks. A value that
+   * needs a segment of its own gets it by clearing and releasing a whole shared segment. Returns
+   * false if no progress is possible.
    */
   #clearMore(granules: number): boolean {
     const { arena } = this.#indexes
@@ -420,11 +473,15 @@ export class Evictor {
     this.#prepared = length === 0 ? 0 : start
     if (!hasEnded && !(isOwn && length >= wanted)) return true
     this.#release()
-    // Each attempt must make progress.
+    // The extent has ended. Evict one entry, so that the next attempt does not start from the same
+    // state.
     return this.#evictOne() > 0
   }
 
-  /** The start of blocks with old entries and enough memory after them. */
+  /**
+   * Chooses where to clear an extent: at the next victim, or at the start of its segment if too
+   * little memory follows it. Returns 0 if there is no such place.
+   */
   #startOfExtent(granules: number): number {
     const { arena } = this.#indexes
     const address = this.#choose()
@@ -432,7 +489,10 @@ export class Evictor {
     return arena.extentStart(address, !arena.reaches(address, granules))
   }
 
-  /** A block of at least `granules`, or 0 if neither evicting nor moving provides one. */
+  /**
+   * Allocates a block of at least `granules`. Returns 0 if neither eviction nor compaction provides
+   * one.
+   */
   readonly allocate = (granules: number): number => {
     const { arena } = this.#indexes
     if (granules >= MAKE_ROOM_GRANULES && this.#isPrepared(granules)) {
@@ -455,7 +515,7 @@ export class Evictor {
     return block
   }
 
-  /** Whether the free memory is enough for a block. */
+  /** Whether the free memory would be enough for a block of this size after compaction. */
   #mayJoin(granules: number): boolean {
     const { arena } = this.#indexes
     const free =
@@ -465,7 +525,7 @@ export class Evictor {
     return free + this.heldGranules >= arena.chargeOf(granules)
   }
 
-  /** Removes an entry and reports the reason. */
+  /** Removes an entry, counts it in the statistics, and reports it to `onDrop`. */
   drop(address: number, slot: number, reason: DropReason): void {
     const { arena, records } = this.#indexes
     const hash = this.#indexes.remove(address)
@@ -479,7 +539,10 @@ export class Evictor {
     arena.free(address)
   }
 
-  /** There is no room for the entry, here or at its primary. */
+  /**
+   * Tells the eviction policy and the size advisor that an entry was evicted or refused for lack of
+   * memory, here or at its primary.
+   */
   remember(entry: Entry, hash: number, mark: number, nowMs: number): void {
     if (!entry.isLive(nowMs)) return
     const { arena, entries } = this.#indexes
@@ -499,16 +562,16 @@ export class Evictor {
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
     const block = this.#clearExtent(victim, granules)
-    // The victim is removed even if the cleared blocks have not reached it, so that each attempt
-    // makes progress.
+    // Evict the victim even if the cleared extent has not reached it, so that each attempt makes
+    // progress.
     if (this.#victim !== 0) this.#evict(victim)
     this.#victim = 0
     return block
   }
 
   /**
-   * Clears blocks from an entry on. A value with a segment of its own needs the whole segment of
-   * the entry.
+   * Clears an extent that starts at an entry, and returns it as a block, or 0. For a value that
+   * needs a segment of its own, frees the entry's whole segment instead and returns 0.
    */
   #clearExtent(address: number, granules: number): number {
     const { arena } = this.#indexes
@@ -557,7 +620,7 @@ export class Evictor {
     return slots.size === SLOT_COUNT || slots.has(this.#indexes.slotOfEntry(address))
   }
 
-  /** The next victim, or 0. */
+  /** Returns the address of the next victim, preferably an expired entry, or 0. */
   #choose(slots: SlotSet = this.ownSlots): number {
     return this.#chooseExpired() || this.#chooseUnexpired(slots)
   }
@@ -594,8 +657,8 @@ export class Evictor {
   }
 
   /**
-   * The most evictable of a few random entries, or 0. If few entries expire, approximately the one
-   * that expires first.
+   * Returns the most evictable of a few random entries, or 0. If a `volatile-*` policy samples no
+   * entry with an expiry, returns approximately the entry that expires first.
    */
   #chooseLive(slots: SlotSet): number {
     const { volatile, records } = this.#indexes
@@ -605,11 +668,12 @@ export class Evictor {
     const sampled = this.#sampled
     let best = 0
     let most = Number.NEGATIVE_INFINITY
-    // Only evictable samples count. Among many tombstones, a hot key could be the only candidate.
+    // Count only samples that may be evicted. Otherwise a hot key among many tombstones could be
+    // the only candidate.
     let candidates = 0
     for (let drawn = 0; candidates < EVICTION_SAMPLES && drawn < MAX_SAMPLES; drawn += EVICTION_SAMPLES) {
-      // Samples all entries first, then reads them, then compares them, so that the processor can
-      // overlap the memory accesses.
+      // Draw all samples, then read them, then compare them, so that the processor can overlap the
+      // memory accesses.
       if (!sampler.sample(sampled)) return 0
       for (let i = 0; i < EVICTION_SAMPLES; i++) this.#marks[i] = records.lastAccessOf(sampled[i] as number)
       for (let i = 0; i < EVICTION_SAMPLES; i++) {

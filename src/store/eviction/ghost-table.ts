@@ -1,12 +1,14 @@
 /**
- * Ghost table: the reuses of evicted keys, so that a key that returns does not count as new.
+ * Ghost table: remembers the reuse counts of evicted keys, so that a key that returns does not
+ * count as new.
  *
- * A record has 16 bits: a fingerprint and the reuses. A key has one place, and a later key replaces
- * it. If two keys have the same fingerprint, one entry stays a little longer.
+ * A record has 16 bits: a fingerprint and the reuse count. The table is direct-mapped, so a later
+ * key replaces an earlier one at its position. If two keys have the same fingerprint, the only
+ * effect is that one entry stays a little longer.
  */
 import { MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 
-/** Hashes have 32 bits, without a sign. */
+/** The methods take the unsigned 32-bit hash of a key. */
 export class GhostTable {
   readonly #records: Uint16Array
 
@@ -18,7 +20,10 @@ export class GhostTable {
     this.#records[this.#placeOf(hash)] = (hash << REUSE_BITS) | Math.min(MAX_REUSES, reuses + 1)
   }
 
-  /** Removes the key. Returns its reuses with this one, or 0 if it is unknown. */
+  /**
+   * Removes the record of an evicted key. Returns its reuse count, including this return, or 0 if
+   * the key is unknown.
+   */
   take(hash: number): number {
     const place = this.#placeOf(hash)
     const record = this.#records[place] as number

@@ -19,10 +19,10 @@ const CELLS = (MAX_REUSES + 1) * AGES
 const VICTIMS_PER_UPDATE = 256
 /** The density of a cell without hits, so that its rank is finite. */
 const MIN_DENSITY = 1e-4
-/** By the age of a cell. */
+/** The factor in the eviction rank for each age class. It grows with the age. */
 const AGE_WEIGHTS = Float64Array.from({ length: AGES }, (_, step) => 2 ** ((AGE_EXPONENT * step) / 2))
 
-/** Ages are whole numbers below 2^30, in any unit. */
+/** The methods take ages as whole numbers below 2^30, in any fixed resolution. */
 export class HitDensity {
   readonly #hits = new Float64Array(CELLS)
   readonly #samples = new Float64Array(CELLS)
@@ -33,7 +33,8 @@ export class HitDensity {
 
   /** Counts a hit, and returns the new number of reuses. */
   onHit(reuses: number, age: number): number {
-    // Hits without samples would make their cells look too dense.
+    // Count hits only once eviction has begun. Before that there are no samples, and the hits would
+    // make their cells look too dense.
     if (this.#victimAge > 0) (this.#hits[cellOf(reuses, age)] as number)++
     return reuses < MAX_REUSES && age >= BURST_SHARE * this.#victimAge ? reuses + 1 : reuses
   }
@@ -42,7 +43,10 @@ export class HitDensity {
     ;(this.#samples[cellOf(reuses, age)] as number)++
   }
 
-  /** The counts lose half of their weight while all `entries` are replaced once. */
+  /**
+   * Counts an eviction, and recomputes the ranks from time to time. The statistics decay by half
+   * for each `entries` evictions.
+   */
   onVictim(age: number, entries: number): void {
     this.#victimAge += (Math.max(1, age) - this.#victimAge) / 64
     if (++this.#victims < VICTIMS_PER_UPDATE) return
@@ -55,12 +59,15 @@ export class HitDensity {
     }
   }
 
-  /** Above 0. A higher rank is evicted sooner. */
+  /** Returns the eviction rank of an entry, which is above 0. A higher rank is evicted sooner. */
   rank(reuses: number, age: number): number {
     return this.#ranks[cellOf(reuses, age)] as number
   }
 
-  /** An entry is worth the best average that it can reach by getting older, as in a loop. */
+  /**
+   * Returns the best average hit density that an entry in this cell can reach by staying longer.
+   * That protects keys that are read at long intervals, as in a loop.
+   */
   #bestDensityFrom(cell: number): number {
     let best = 0
     for (let later = cell, hits = 0, samples = 1; later <= (cell | (AGES - 1)); later++) {

@@ -2,9 +2,9 @@
  * Size advisor: estimates the miss ratio that the store would have with more memory.
  *
  * A larger store would still have the entries that this one has evicted last. The advisor keeps
- * those whose hash is below a threshold, about `ADVICE_KEYS` for each further memory of the same
- * size, as in the spatial sampling of SHARDS (Waldspurger et al., FAST 2015). They pass through one
- * queue for each size. A miss that finds its key in a queue would be a hit with that size, and
+ * those whose hash is below a threshold, about `ADVICE_KEYS` for each multiple of the store's
+ * memory, as in the spatial sampling of SHARDS (Waldspurger et al., FAST 2015). They pass through
+ * one queue for each size. A miss that finds its key in a queue would be a hit with that size, and
  * stands for all misses of the keys that are not sampled.
  *
  * A hit is only counted. A miss, a new entry and an eviction cost one comparison, unless their key
@@ -18,26 +18,32 @@ import { ADVICE_KEYS, ADVICE_MISSES, ADVICE_PERIOD_MS } from '../options.ts'
 const EVICTIONS_PER_CLEANUP = 128
 
 export interface EvictedKey {
-  /** With its part of the indexes. */
+  /** The memory of the entry, including its share of the indexes. */
   readonly bytes: number
-  /** In ms since 1970. */
+  /** The time of the entry's version, in ms since 1970. */
   readonly writtenMs: number
   readonly expiresAtMs: number
 }
 
 interface Queue {
-  /** Its size, as a multiple of the memory of the store. */
+  /** The capacity of the queue, as a multiple of the memory of the store. */
   readonly length: number
-  /** By hash, the oldest first. */
+  /** The evicted keys by hash, oldest first. */
   readonly keys: Map<number, EvictedKey>
   bytes: number
-  /** Misses of all keys, as estimated from the sample, that this size is the first to avoid. */
+  /**
+   * The estimated number of misses that this queue's memory size would avoid, and the next smaller
+   * size would not.
+   */
   avoided: number
 }
 
-/** Hashes have 32 bits, without a sign. Times are in ms since 1970. */
+/** The methods take unsigned 32-bit hashes of keys, and times in ms since 1970. */
 export class SizeAdvisor {
-  /** The reads of a window whose older part loses half of its weight with each period. */
+  /**
+   * The recent hits and misses. Both are halved at the start of each period, so older reads count
+   * less.
+   */
   hits = 0
   misses = 0
   #sinceMs: number | null = null
@@ -54,12 +60,12 @@ export class SizeAdvisor {
   #entries = 0
   #evictions = 0
   #evictedMs = Number.NEGATIVE_INFINITY
-  /** How often the evicted entries would have filled the store. */
+  /** The total size of the evicted entries, as a multiple of the memory of the store. */
   #turnover = 0
 
   /**
-   * A store with this many entries has no room for a live one. Returns whether to call `add` for
-   * it.
+   * Notes an eviction from a store with this many entries. Returns whether the key is in the
+   * sample, in which case the caller must call `add`.
    */
   onEvicted(hash: number, entries: number, nowMs: number): boolean {
     this.#evictedMs = nowMs
@@ -79,7 +85,7 @@ export class SizeAdvisor {
         queue.bytes += key.bytes
       }
       arriving = []
-      // Many small entries must not make the sample large.
+      // Limit the number of keys too, because very small entries would make the queues long.
       const mostKeys = 8 * ADVICE_KEYS * queue.length
       for (const oldest of queue.keys) {
         if (queue.bytes <= sampledBytes * queue.length && queue.keys.size <= mostKeys) break
@@ -89,7 +95,7 @@ export class SizeAdvisor {
     }
   }
 
-  /** The key has a new value or tombstone. */
+  /** Removes a key from the queues of evicted keys, because it has a new value or a tombstone. */
   onWritten(hash: number): void {
     if (this.isSampled(hash)) for (const queue of this.#queues) remove(queue, hash)
   }
@@ -98,7 +104,10 @@ export class SizeAdvisor {
     return hash < this.#threshold
   }
 
-  /** A sampled key is missing. Its entries that were created before `invalidatedMs` are invalid. */
+  /**
+   * Counts a miss of a sampled key as avoidable if a larger store would still have a valid entry
+   * for it. Entries that were written before `invalidatedMs` are invalid.
+   */
   onMiss(hash: number, invalidatedMs: number, nowMs: number): void {
     for (const queue of this.#queues) {
       const key = queue.keys.get(hash)
@@ -107,7 +116,10 @@ export class SizeAdvisor {
     }
   }
 
-  /** Must be called now and then. Begins a new period if the last one has had enough misses. */
+  /**
+   * Halves the counts if the current period has had enough misses and time. Must be called
+   * regularly.
+   */
   tick(nowMs: number): void {
     if (this.#sinceMs === null) this.#sinceMs = this.#periodMs = nowMs
     if (this.misses * this.#share < ADVICE_MISSES || Math.abs(nowMs - this.#periodMs) < ADVICE_PERIOD_MS) return
@@ -118,7 +130,7 @@ export class SizeAdvisor {
     for (const queue of this.#queues) queue.avoided /= 2
   }
 
-  /** The store was cleared. */
+  /** Forgets the evicted keys, after the store was cleared. */
   reset(): void {
     this.#resample(0)
     this.#threshold = 0
@@ -130,6 +142,7 @@ export class SizeAdvisor {
     let { misses } = this
     const projected = this.#queues.map(({ avoided }, i) => {
       misses = Math.max(0, misses - avoided)
+      // An estimate needs a store that evicts nothing, or enough evictions to fill the queues.
       // Until then, the queues lack keys that an earlier process may have evicted.
       return hasRoom || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
     })

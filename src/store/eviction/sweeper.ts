@@ -9,8 +9,8 @@ import type { DropReason } from '../store.ts'
 import type { Evictor } from './evictor.ts'
 
 /**
- * If at least one of this many entries that were set aside could be removed, the others are
- * reviewed at once.
+ * If a review of the entries that were set aside removes more than one in this many, the sweep
+ * continues without a pause.
  */
 const WORTHWHILE = 4
 
@@ -27,7 +27,10 @@ export class Sweeper {
     this.#evictor = evictor
   }
 
-  /** See `Store.sweep`. Tombstones are due by `stampMs`. */
+  /**
+   * Implements `Store.sweep`. Expiry is compared with `nowMs`, and the age of tombstones with
+   * `stampMs`.
+   */
   sweep(nowMs: number, stampMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
     const { volatile, tombstones } = this.#indexes
     this.#stepsLeft = maxSteps
@@ -51,12 +54,15 @@ export class Sweeper {
   }
 
   #review(wheel: ExpiryWheel, reason: DropReason, nowMs: number, mayDrop: MayDrop): void {
-    /** The first entry that must stay. When it comes again, all were reviewed. */
+    /**
+     * The first entry that may not be removed. The list is a ring, so the review is complete when
+     * this entry comes up again.
+     */
     let first = 0
     for (; this.#stepsLeft > 0; this.#stepsLeft--) {
       const address = wheel.aside()
       if (address === 0 || address === first) return
-      // The clock may have been set back.
+      // An entry that was due when it was set aside is no longer due if the clock was set back.
       if (!wheel.isDue(address, nowMs)) wheel.reschedule(address)
       else if (this.#dropIfAllowed(address, reason, mayDrop)) this.#removed++
       else if (first === 0) first = address

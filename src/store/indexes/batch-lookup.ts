@@ -15,17 +15,17 @@ import { slotOf } from '../../model/slot.ts'
 import type { Indexes } from './indexes.ts'
 import { PAIRS, seek } from './slot-tables.ts'
 
-/** Words of a cache line. */
+/** The number of 32-bit words in a CPU cache line. */
 const LINE_WORDS = 16
 
 export class BatchLookup {
   readonly #indexes: Indexes
   /**
-   * By request: whether its slot has one bucket, as most have. Other slots are looked up one by
-   * one.
+   * For each request, 1 if the hash table of its slot has a single bucket, as most have. The other
+   * requests are looked up one by one.
    */
   readonly #oneBucket = new Uint8Array(MAX_BATCH_CAPACITY)
-  /** Uses the words that were read ahead, so that the compiler keeps the reads. */
+  /** Accumulates the prefetched words, so that the compiler does not remove the reads. */
   #sum = 0
 
   constructor(indexes: Indexes) {
@@ -68,7 +68,10 @@ export class BatchLookup {
     this.#sum ^= sum
   }
 
-  /** Finds the first entry with each hash. */
+  /**
+   * Sets the address of each request to the first entry with the same hash, or to 0. The keys are
+   * compared later.
+   */
   #seekPairs({ count, slot, hash, address }: RequestBatch): void {
     const { arena, tables } = this.#indexes
     const { shift, mask } = arena
@@ -105,7 +108,10 @@ export class BatchLookup {
     this.#sum ^= sum
   }
 
-  /** Compares keys with equal hashes, and looks up the requests that were skipped. */
+  /**
+   * Checks that each entry found by hash has the requested key. Falls back to a full lookup after a
+   * hash collision, and for slots with several buckets.
+   */
   #confirm({ buffer, count, keyStart, keyEnd, slot, hash, address }: RequestBatch): void {
     const { tables, records } = this.#indexes
     for (let i = 0; i < count; i++) {

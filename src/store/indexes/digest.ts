@@ -9,8 +9,8 @@
  * would cancel each other.
  *
  * The hash is MurmurHash3 (Austin Appleby), reduced to two lanes that both read every word. It is
- * part of the protocol between members, and a test fixes its results. It does not resist clients
- * that can choose versions, which they cannot.
+ * part of the protocol between members, and a test fixes its results. It is not cryptographic. That
+ * is safe because clients cannot choose versions.
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -23,13 +23,13 @@ const C1 = 0x239b961b
 const C2 = 0xab0e9789 | 0
 const C3 = 0x38b34ae5
 
-/** The words of the longest key (2^16 bytes) and of its length. */
+/** The number of 32-bit words for the longest key (2^16 bytes) and its length. */
 const MAX_WORDS = 2 ** 14 + 1
 const VERSION_WORDS = 4
 
 /**
- * The hash of one entry, in `high` and `low` (32 bits each, signed) until the next call. Reused,
- * and allocates nothing.
+ * Computes the hash of one entry. The result is in `high` and `low` (32 bits each, signed) until
+ * the next call. The object is reused, and allocates nothing.
  *
  * Two versions of one key share the first part of the computation, which is kept between `takeKey`
  * and `takeVersion`. The name of the writer is hashed separately and cached, because consecutive
@@ -38,9 +38,9 @@ const VERSION_WORDS = 4
 export class EntryHash {
   high = 0
   low = 0
-  /** The next input, word by word. */
+  /** The input for the next call of `#mix`. */
   readonly #words = new Int32Array(MAX_WORDS)
-  /** The state after the key. */
+  /** The hash state after the last `takeKey`. */
   #keyHigh = 0
   #keyLow = 0
   #writer: string | null = null
@@ -56,7 +56,7 @@ export class EntryHash {
     return this.takeVersion(version, tombstone)
   }
 
-  /** The first part, which is equal for all versions of a key. */
+  /** Hashes the key. This first part of the computation is the same for all versions of a key. */
   takeKey(bytes: Bytes, start: number, end: number): void {
     const words = this.#words
     // The length comes first, so that padding is not taken for bytes of the key.
@@ -80,7 +80,7 @@ export class EntryHash {
     this.#keyLow = this.low
   }
 
-  /** The second part: the key of the last `takeKey` with this version. */
+  /** Completes the hash of the key from the last `takeKey` with this version. */
   takeVersion({ ms, counter, writer }: Version, tombstone: boolean): this {
     if (writer !== this.#writer) this.#takeWriter(writer)
     const words = this.#words
@@ -125,7 +125,7 @@ export class EntryHash {
 
 /** The digests of all slots, which take 128 KiB. An empty slot has (0, 0). */
 export class SlotDigests {
-  /** By slot: high and low. */
+  /** Two words for each slot: the high and the low half of its digest. */
   readonly #sums = new Uint32Array(2 * SLOT_COUNT)
   readonly #hash = new EntryHash()
 
@@ -143,7 +143,9 @@ export class SlotDigests {
     this.#move(slot, high, low)
   }
 
-  /** Must be called with exactly the values that were added. */
+  /**
+   * Removes an entry from the digest of its slot. The arguments must be exactly those of its `add`.
+   */
   subtract(slot: number, key: Bytes, start: number, end: number, version: Version, tombstone: boolean): void {
     const { high, low } = this.#hash.take(key, start, end, version, tombstone)
     this.#move(slot, -high, -low)

@@ -17,9 +17,12 @@ import type { RecordLayout } from '../memory/record-layout.ts'
 
 const BUCKETS = 256
 const LEVELS = 6
-/** By level: the part of a bucket that one millisecond is. */
+/** For each level, 1 divided by the width of its buckets in ms. */
 const SHARES = Float64Array.from({ length: LEVELS + 1 }, (_, level) => BUCKETS ** -level)
-/** Rings after those of the buckets. */
+/**
+ * The indexes of two more rings after the buckets: entries that may be due, and due entries that
+ * were set aside.
+ */
 const PENDING = LEVELS * BUCKETS
 const ASIDE = PENDING + 1
 const LOOKS_PER_RING = 16
@@ -27,17 +30,17 @@ const LOOKS_PER_RING = 16
 export class ExpiryWheel {
   readonly #records: RecordLayout
   readonly #tombstoneMs: number
-  /** By ring: its last added entry, or 0. */
+  /** For each ring, the address of the entry that was added last, or 0. */
   readonly #heads = new Uint32Array(ASIDE + 1)
-  /** All buckets up to this time are empty. */
+  /** The time up to which the wheel has advanced. All buckets up to this time are empty. */
   #time = 0
   size = 0
-  /** The memory of its entries, which `Indexes` counts. */
+  /** The total memory of the entries in the wheel. `Indexes` keeps it up to date. */
   granules = 0
 
   /**
-   * For entries that expire, or for tombstones, which are due `tombstoneMs` after they were
-   * written.
+   * With a `tombstoneMs` of 0, entries are due at their expiry. Otherwise the wheel is for
+   * tombstones, which are due `tombstoneMs` after they were written.
    */
   constructor(records: RecordLayout, tombstoneMs: number) {
     this.#records = records
@@ -45,14 +48,15 @@ export class ExpiryWheel {
   }
 
   /**
-   * An entry that may be due at `nowMs`, or 0. It must be removed, set aside or scheduled again.
+   * Returns an entry that may be due at `nowMs`, or 0. The caller must remove it, set it aside or
+   * reschedule it.
    */
   pending(nowMs: number): number {
     if (nowMs !== this.#time) this.#advance(nowMs)
     return this.#heads[PENDING] as number
   }
 
-  /** The next of the entries that were set aside, or 0. */
+  /** Returns the next entry that was set aside, in rotation, or 0 if there is none. */
   aside(): number {
     const address = this.#heads[ASIDE] as number
     if (address !== 0) this.#heads[ASIDE] = this.#records.nextOf(address)
@@ -60,8 +64,9 @@ export class ExpiryWheel {
   }
 
   /**
-   * Approximately the first entry to become due that `accepts`, or 0. Exact to the width of a
-   * bucket. Examines a few entries of each ring. The next call continues after the rejected ones.
+   * Returns the entry that is due first among those that `accepts` allows, or 0. The order is only
+   * exact to the width of a bucket. Examines a few entries of each ring, and the next call
+   * continues after the rejected ones.
    */
   earliest(accepts: (address: number) => boolean): number {
     if (this.size === 0) return 0
@@ -79,7 +84,10 @@ export class ExpiryWheel {
     this.#link(address, this.#ringOf(this.#dueMs(address)))
   }
 
-  /** Whether the time of expiry of an entry can change without `reschedule`. */
+  /**
+   * Whether two expiry times are in the same bucket, so that an entry can change from one to the
+   * other without `reschedule`.
+   */
   keepsRing(fromMs: number, toMs: number): boolean {
     return this.#ringOf(fromMs) === this.#ringOf(toMs)
   }
@@ -89,25 +97,25 @@ export class ExpiryWheel {
     this.#unlink(address)
   }
 
-  /** The entry is not due yet. */
+  /** Moves an entry that is not due yet to the bucket for its time. */
   reschedule(address: number): void {
     this.#unlink(address)
     this.#link(address, this.#ringOf(this.#dueMs(address)))
   }
 
-  /** The entry is due but must stay. */
+  /** Sets aside an entry that is due but may not be removed yet. */
   setAside(address: number): void {
     this.#unlink(address)
     this.#link(address, ASIDE)
   }
 
-  /** An entry was copied to `to`. */
+  /** Updates the links of the ring after an entry was copied from `from` to `to`. */
   move(from: number, to: number): void {
     const records = this.#records
     const ring = this.#ringLedBy(from)
     if (ring >= 0) this.#heads[ring] = to
     const next = records.nextOf(from)
-    // A single entry is its own neighbour.
+    // The only entry of a ring is its own neighbour.
     const previous = next === from ? to : records.previousOf(from)
     records.setPrevious(next === from ? to : next, to)
     records.setNext(previous, to)
@@ -167,8 +175,8 @@ export class ExpiryWheel {
   }
 
   /**
-   * The ring whose head is this entry, or -1. An entry stays in its bucket until the bucket is
-   * released, so its time identifies the bucket.
+   * Returns the ring whose head is this entry, or -1. An entry stays in its bucket until the whole
+   * bucket becomes pending, so its due time identifies the bucket.
    */
   #ringLedBy(address: number): number {
     for (let ring = PENDING; ring <= ASIDE; ring++) if (this.#heads[ring] === address) return ring

@@ -10,7 +10,7 @@ export class HalfSipHash {
   readonly #k0: number
   readonly #k1: number
 
-  /** The two halves of the 64-bit key, each little-endian. */
+  /** `k0` and `k1` are the two halves of the 64-bit secret key, each little-endian. */
   constructor(k0: number, k1: number) {
     this.#k0 = k0 | 0
     this.#k1 = k1 | 0
@@ -28,7 +28,7 @@ export class HalfSipHash {
     let v3 = 0x74656462 ^ v1
     const words = (end - start) >>> 2
     let at = start
-    // One round per word, one for the rest with the length, and three final rounds.
+    // One round per word, one for the remaining bytes and the length, and three final rounds.
     for (let round = 0; round < words + 4; round++) {
       let word = 0
       if (round < words) {

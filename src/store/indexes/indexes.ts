@@ -27,9 +27,9 @@ import { SlotCounts } from './slot-counts.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
 import { TagIndex } from './tag-index.ts'
 
-/** Size of the tables by slot, which does not depend on the entries. */
+/** The size of the arrays that are indexed by slot. It does not depend on the number of entries. */
 export const FIXED_BYTES: number = 512 * 1024
-/** The average part of an entry in the hash table and the sorted indexes. */
+/** The average memory that an entry takes in the hash table and the sorted indexes. */
 export const INDEX_BYTES = 25
 
 export class Indexes {
@@ -43,19 +43,22 @@ export class Indexes {
   readonly tombstones: ExpiryWheel
   readonly digests: SlotDigests = new SlotDigests()
   readonly rules: InvalidationRules = new InvalidationRules()
-  /** Entries with these prefixes may exist that a rule has made invisible. */
+  /** The key prefixes under which entries may remain that an invalidation rule has hidden. */
   readonly invisible: Buffer[] = []
   readonly tags: TagIndex
   readonly tagRules: TagRules = new TagRules()
   readonly #hash: HalfSipHash
-  /** Numbers of entries without tombstones, and of those with an expiry. Expired entries count. */
+  /**
+   * The number of entries, and of entries with an expiry. Tombstones do not count, but expired
+   * entries do until they are removed.
+   */
   readonly live: SlotCounts = new SlotCounts()
   readonly expiring: SlotCounts = new SlotCounts()
-  /** By slot: the length of its records, in granules of the arena. */
+  /** The total size of the records of each slot. */
   readonly slotGranules: Uint32Array = new Uint32Array(SLOT_COUNT)
   readonly #shown = new Entry()
   readonly #replaced = { ms: 0, counter: 0, writer: '' }
-  /** Including tombstones. */
+  /** The number of all entries, including tombstones. */
   entries = 0
 
   constructor(arenaBytes: number, segmentBytes: number, tombstoneMs: number, random: Random) {
@@ -83,7 +86,10 @@ export class Indexes {
     )
   }
 
-  /** Whether the rule for a tag covers the entry, and has not been applied to it yet. */
+  /**
+   * Whether a tag of the entry was invalidated, and the store has not processed that rule for this
+   * entry yet.
+   */
   hasInvalidTag(address: number): boolean {
     const { tagRules } = this
     if (tagRules.applied === tagRules.last || !this.records.hasTags(address)) return false
@@ -91,14 +97,17 @@ export class Indexes {
     return tagRules.covers(this.#shown)
   }
 
-  /** A form of `isInvalidated` that is faster for most entries. */
+  /**
+   * Whether a rule hides the entry. Usually faster than `isInvalidated`, because it first checks
+   * the few prefixes that still have hidden entries.
+   */
   isInvisible(address: number): boolean {
     for (const prefix of this.invisible)
       if (this.records.keyBeginsWith(address, prefix)) return this.isInvalidated(address)
     return false
   }
 
-  /** Whether a rule has made the entry invisible. */
+  /** Whether an invalidation rule for its database or a prefix covers the entry. */
   isInvalidated(address: number): boolean {
     const { records } = this
     const start = records.keyStart(address)
@@ -137,7 +146,10 @@ export class Indexes {
     return this.search.reserve(allocate) && this.tables.makeRoom(slot, hash, allocate)
   }
 
-  /** Adds a new entry to the indexes. Its record must be complete and its memory reserved. */
+  /**
+   * Adds a new entry to the hash table and the sorted indexes. Its record must be written, and
+   * `reserve` must have succeeded.
+   */
   index(address: number, slot: number, hash: number): void {
     this.arena.setType(address, BlockType.Entry)
     this.tables.insert(slot, hash, address)
@@ -145,8 +157,8 @@ export class Indexes {
   }
 
   /**
-   * A database was flushed. Its entries no longer count as live, except for later ones, which must
-   * all be in `slots`. O(slots + entries of `slots`).
+   * Recomputes the entry counts of a database after a flush. Only entries written after the flush
+   * still count, and they must all be in `slots`. O(slots + entries of `slots`).
    */
   recountFlushed(database: number, slots: Iterable<number>): void {
     this.live.clearDatabase(database)
@@ -214,7 +226,10 @@ export class Indexes {
     return hash
   }
 
-  /** Replaces an entry by another one with the same key. Both records must be complete. */
+  /**
+   * Points the indexes at the record `to` instead of `from`. Both records must be complete and have
+   * the same key.
+   */
   redirect(from: number, to: number): void {
     this.arena.setType(to, BlockType.Entry)
     const slot = this.slotOfEntry(from)
@@ -224,8 +239,8 @@ export class Indexes {
   }
 
   /**
-   * Copies a block to another one that is at least as long, and updates all references. The caller
-   * frees the first. A held block has no content.
+   * Copies a block to another one that is at least as long, and updates all references to it. The
+   * caller frees the old block. A block of type `Held` has no content, so nothing is copied.
    */
   move(from: number, to: number, type: BlockType): void {
     if (type === BlockType.Held) return
@@ -253,13 +268,15 @@ export class Indexes {
     this.entries = 0
   }
 
-  /** `null` unless the entry is temporary. */
+  /**
+   * Returns the wheel that has the entry, or `null` if the entry is no tombstone and has no expiry.
+   */
   #wheelOf(address: number): ExpiryWheel | null {
     if (!this.records.isTemporary(address)) return null
     return this.records.isTombstone(address) ? this.tombstones : this.volatile
   }
 
-  /** Adds an entry to the counters, or subtracts it. Returns its content. */
+  /** Adds an entry to the counters, or subtracts it. Returns the entry in a reused object. */
   #count(address: number, slot: number, by: 1 | -1): Entry {
     const entry = this.#shown
     const wheel = this.#wheelOf(address)
@@ -275,7 +292,10 @@ export class Indexes {
     if (wheel !== null) wheel.granules += granules
   }
 
-  /** Flushed entries do not count, even before they are removed. */
+  /**
+   * Updates the counts by slot and database. Flushed entries are skipped, because the flush has
+   * already subtracted them.
+   */
   #countLive(slot: number, entry: Entry, by: 1 | -1): void {
     const database = databaseOf(entry.key, entry.keyStart)
     if (this.rules.flushes(database, entry.ms, entry.counter)) return

@@ -16,27 +16,30 @@ import type { KeyComparator } from './key-comparator.ts'
 const NODE_SHIFT = 7
 const NODE_LEAVES = 2 ** NODE_SHIFT
 const IN_NODE = NODE_LEAVES - 1
-/** A smaller node is merged with a neighbour if possible. */
+/** A node with fewer leaves than this is merged with a neighbour if possible. */
 const SMALL_NODE = NODE_LEAVES / 4
-/** The largest size of a merged node, which leaves room to grow. */
+/** The most leaves that a merged node may have, so that it has room to grow. */
 const JOINED_NODES = (NODE_LEAVES * 3) / 4
 
 export class InnerNodes {
   readonly #comparator: KeyComparator
   /**
-   * By index: address of the leaf, its first entry, its number of entries, and how many of them are
-   * sorted.
+   * For each leaf: its address, the address of its lowest entry, its number of entries, and how
+   * many of these are sorted.
    */
   addresses = new Uint32Array(NODE_LEAVES)
   firstKeys = new Uint32Array(NODE_LEAVES)
   counts = new Uint8Array(NODE_LEAVES)
   sorted = new Uint8Array(NODE_LEAVES)
   #heads = new Uint32Array(NODE_LEAVES)
-  /** By node: number of leaves, length of the common prefix, and position in `#order`. */
+  /**
+   * For each node: its number of leaves, the length of the common prefix of their first keys, and
+   * its position in `#order`.
+   */
   #sizes = new Uint8Array(1)
   #shared = new Uint16Array(1)
   #places = new Uint32Array(1)
-  /** Nodes in ascending order. */
+  /** The numbers of the nodes, in ascending order of their keys. */
   #order = new Uint32Array(1)
   readonly #unused: number[] = []
   #nodes = 0
@@ -58,7 +61,7 @@ export class InnerNodes {
     )
   }
 
-  /** The first and the last leaf. There must be one. */
+  /** The index of the first leaf. The tree must not be empty. */
   get first(): number {
     return (this.#order[0] as number) << NODE_SHIFT
   }
@@ -68,7 +71,7 @@ export class InnerNodes {
     return (node << NODE_SHIFT) + (this.#sizes[node] as number) - 1
   }
 
-  /** The next leaf, or -1. */
+  /** Returns the index of the leaf after this one in key order, or -1. */
   next(index: number): number {
     const node = index >>> NODE_SHIFT
     if ((index & IN_NODE) + 1 < (this.#sizes[node] as number)) return index + 1
@@ -93,7 +96,10 @@ export class InnerNodes {
     return steps
   }
 
-  /** The last leaf whose first key is not above this one, else the first leaf. */
+  /**
+   * Returns the leaf in which a key belongs: the last leaf whose first key is not above `key`, or
+   * else the first leaf.
+   */
   find(key: Bytes, start: number, end: number): number {
     const comparator = this.#comparator
     let low = 0
@@ -128,8 +134,8 @@ export class InnerNodes {
   }
 
   /**
-   * The last leaf whose first key starts with this one or is below all such keys, else the first
-   * leaf.
+   * Returns the last leaf that can have keys with the prefix `key`, or the first leaf if all keys
+   * are above that prefix.
    */
   findLast(key: Bytes): number {
     const comparator = this.#comparator
@@ -155,8 +161,8 @@ export class InnerNodes {
   }
 
   /**
-   * Adds an empty leaf after another one (-1: it is the first) and returns its index. `least` is
-   * its first entry.
+   * Adds an empty leaf after the leaf `after`, or as the only leaf for -1, and returns its index.
+   * `least` is the address of the entry that will be its lowest.
    */
   open(after: number, address: number, least: number): number {
     const index = after < 0 ? this.#addNode(0) << NODE_SHIFT : this.#makeRoom(after)
@@ -169,7 +175,7 @@ export class InnerNodes {
     return index
   }
 
-  /** Removes a leaf. */
+  /** Removes a leaf from its node, and merges the node with a neighbour if it has become small. */
   close(index: number): void {
     const node = index >>> NODE_SHIFT
     const size = (this.#sizes[node] as number) - 1
@@ -180,7 +186,7 @@ export class InnerNodes {
     else if (size < SMALL_NODE) this.#join(node)
   }
 
-  /** The first key of a leaf has changed. */
+  /** Records that the entry at address `least` now has the lowest key of a leaf. */
   setFirstKey(index: number, least: number): void {
     this.firstKeys[index] = least
     this.#setHead(index)
@@ -194,8 +200,8 @@ export class InnerNodes {
   }
 
   /**
-   * Updates what a node stores of a first key, and of all its first keys if their common prefix is
-   * shorter now.
+   * Stores the four bytes of a leaf's first key that follow the common prefix of its node. If that
+   * prefix has become shorter, does so for all leaves of the node.
    */
   #setHead(index: number): void {
     const comparator = this.#comparator
@@ -203,7 +209,7 @@ export class InnerNodes {
     const base = node << NODE_SHIFT
     const last = base + (this.#sizes[node] as number) - 1
     if (index === base || index === last) {
-      // All keys between the first and the last one share their common prefix.
+      // The keys are sorted, so the common prefix of the first and the last one is common to all.
       const shared = comparator.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[last] as number)
       if (shared < (this.#shared[node] as number) || base === last) {
         this.#setHeads(node)
@@ -225,7 +231,7 @@ export class InnerNodes {
       this.#heads[index] = this.#comparator.storedHead(this.firstKeys[index] as number, shared)
   }
 
-  /** An index after this leaf with room for a new one. */
+  /** Returns a free index directly after the leaf `after`. Splits the node if it is full. */
   #makeRoom(after: number): number {
     let node = after >>> NODE_SHIFT
     let index = after + 1
@@ -270,7 +276,10 @@ export class InnerNodes {
     }
   }
 
-  /** Adds a node with room for one leaf at a position. Returns its number. */
+  /**
+   * Inserts a node with a size of one leaf at a position in `#order`. Returns the number of the
+   * node.
+   */
   #addNode(place: number): number {
     const node = this.#unused.pop() ?? this.#nodes
     if (node === this.#sizes.length) this.#resize(Math.ceil((node * 5) / 4))

@@ -11,7 +11,7 @@ export class KeyComparator {
     this.reversed = reversed
   }
 
-  /** Compares a stored key with another one. */
+  /** Compares the key of the entry at `address` with `key[start, end)`. */
   compare(address: number, key: Bytes, start: number, end: number): number {
     return this.reversed
       ? this.#records.compareReversedKey(address, key, start, end)
@@ -28,7 +28,10 @@ export class KeyComparator {
     return this.reversed ? this.#records.keyEndsWith(address, key) : this.#records.keyBeginsWith(address, key)
   }
 
-  /** Below 0 if a stored key is below all keys that start with `key`, 0 if it is one of them. */
+  /**
+   * Compares a stored key with the prefix `key`. Returns 0 if the stored key starts with it, and
+   * otherwise their order.
+   */
   compareBeginning(address: number, key: Bytes): number {
     return this.begins(address, key) ? 0 : this.compare(address, key, 0, key.length)
   }
@@ -53,8 +56,8 @@ export class KeyComparator {
   }
 
   /**
-   * Compares the first `count` bytes of a key with those of a stored key, which has at least as
-   * many.
+   * Compares the first `count` bytes of the stored key at `address` with those of `key`. The stored
+   * key must have at least `count` bytes.
    */
   compareFirst(address: number, count: number, key: Bytes, start: number, end: number): number {
     const records = this.#records
@@ -71,8 +74,8 @@ export class KeyComparator {
   }
 
   /**
-   * Four bytes of a key after the first `skipped`, as a number with the same order. Missing bytes
-   * are zero.
+   * Returns the four bytes of a key after the first `skipped`, as a number that sorts like these
+   * bytes. Missing bytes count as zero.
    */
   head(key: Bytes, start: number, end: number, skipped: number): number {
     let head = 0
@@ -86,7 +89,7 @@ export class KeyComparator {
     return head >>> 0
   }
 
-  /** The same for a stored key. */
+  /** Returns the `head` of the key of the entry at `address`. */
   storedHead(address: number, skipped: number): number {
     const start = this.#records.keyStart(address)
     return this.head(this.#records.bytesOf(address), start, start + this.#records.keyLength(address), skipped)

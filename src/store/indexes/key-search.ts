@@ -15,11 +15,17 @@ import type { SearchQuery } from '../store.ts'
 import type { Indexes } from './indexes.ts'
 import type { SortedIndex } from './sorted-index.ts'
 
-/** A selection of more keys with the suffix would block the event loop for more than 2 ms. */
+/**
+ * The most keys with the suffix that a search reads from the reversed index. More would block the
+ * event loop for over 2 ms.
+ */
 const MAX_SELECTED = 32_768
-/** Number of keys that a selection returns, which is more than a page. */
+/**
+ * The number of smallest matching keys that a search of the reversed index keeps. It is more than a
+ * page.
+ */
 const KEPT = 128
-/** The assumed size of a page when the costs are compared. */
+/** The number of keys in a page that the cost estimate of a search assumes. */
 const PAGE = 100
 
 type Visit = (entry: Entry, slot: number) => boolean
@@ -32,7 +38,7 @@ export class KeySearch {
     this.#indexes = indexes
   }
 
-  /** See `Store.search`. Examines at least one entry, so that every call makes progress. */
+  /** Implements `Store.search`. Examines at least one entry, so that every call makes progress. */
   search(query: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
     const { prefix, suffix } = query
     const { forward, backward } = this.#indexes.search
@@ -40,7 +46,8 @@ export class KeySearch {
     if (suffix.length === 0 || backward === null) return this.#descend(forward, query, nowMs, maxSteps, visit)
     const withSuffix = backward.estimate(suffix)
     if (withSuffix === 0) return null
-    // Assumes that keys with the suffix are distributed evenly.
+    // Estimate how many keys a forward scan reads for one page, if the keys with the suffix are
+    // distributed evenly.
     const walked = Math.min(forward.estimate(prefix), (PAGE * this.#indexes.entries) / withSuffix)
     if (withSuffix <= MAX_SELECTED && withSuffix <= walked) return this.#select(backward, query, nowMs, maxSteps, visit)
     return this.#descend(forward, query, nowMs, maxSteps, visit)
@@ -50,7 +57,8 @@ export class KeySearch {
     const { prefix, suffix, after } = query
     const { records } = this.#indexes
     const resumes = after !== null && compareBytes(after, 0, after.length, prefix, 0, prefix.length) >= 0
-    // The smallest key above `after` is `after` followed by a zero byte.
+    // Resume at the smallest key above `after`, which is `after` followed by a zero byte. If
+    // `after` is beyond the prefix, the search is complete.
     if (resumes && !startsWith(after, 0, after.length, prefix)) return null
     const from = resumes ? Buffer.concat([after, Buffer.alloc(1)]) : prefix
     const passes = (address: number): boolean =>
@@ -67,7 +75,10 @@ export class KeySearch {
     const { prefix, suffix, after } = query
     const { records } = this.#indexes
     let kept: number[] = []
-    /** The largest of the kept keys, after some were dropped. */
+    /**
+     * The address of the largest key in `kept`, once larger matches have been dropped. 0 before
+     * that.
+     */
     let last = 0
     const sort = (): void => {
       kept.sort((a, b) => this.#compare(a, b))

@@ -10,14 +10,20 @@ import type { InnerNodes } from './inner-nodes.ts'
 import type { KeyComparator } from './key-comparator.ts'
 
 export const LEAF_REFERENCES = 254
-/** The index that a leaf belongs to. A spare leaf has `Spare` plus its position in their list. */
+/**
+ * The sorted index that a leaf belongs to. An unused leaf has `Spare` plus its position in the list
+ * of spare leaves.
+ */
 export const LeafOwner = { Forward: 0, Reversed: 1, Spare: 2 } as const
-/** Words: 1 is the `LeafOwner`. Addresses start at 2. */
+/**
+ * The layout of a leaf in 32-bit words: word 1 is the `LeafOwner`, and the addresses of entries
+ * start at word 2.
+ */
 const OWNER = 1
 const FIRST = 2
 export const LEAF_GRANULES = (FIRST + LEAF_REFERENCES) / 2
 const LINE_WORDS = 16
-/** For so few entries, comparing is as fast as reading ahead. */
+/** With at most this many unsorted entries, prefetching does not make sorting a leaf faster. */
 const FEW = 4
 
 export class Leaves {
@@ -25,7 +31,7 @@ export class Leaves {
   readonly #records: RecordLayout
   readonly #comparator: KeyComparator
   readonly #directory: InnerNodes
-  /** Stores the words that were read ahead, so that the compiler keeps the reads. */
+  /** Stores the prefetched words, so that the compiler does not remove the reads. */
   readonly #fetched = new Int32Array(1)
 
   constructor(arena: Arena, records: RecordLayout, comparator: KeyComparator, directory: InnerNodes) {
@@ -40,7 +46,7 @@ export class Leaves {
     setOwner(this.#arena, block, this.#comparator.reversed ? LeafOwner.Reversed : LeafOwner.Forward)
   }
 
-  /** Some entry of the leaf in a block. */
+  /** Returns the first entry in the block of a leaf, which need not have its lowest key. */
   firstEntryOf(block: number): number {
     return this.#arena.wordsOf(block)[this.#arena.wordAt(block) + FIRST] as number
   }
@@ -55,7 +61,7 @@ export class Leaves {
     this.#directory.counts[at] = count + 1
   }
 
-  /** The address must be in the leaf. */
+  /** Removes the entry with this address from the leaf `at`, which must contain it. */
   remove(at: number, address: number): void {
     const { counts, sorted } = this.#directory
     const words = this.#wordsAt(at)
@@ -75,8 +81,8 @@ export class Leaves {
   }
 
   /**
-   * Moves all entries from a position on to the end of another leaf, which is empty or has smaller
-   * keys.
+   * Moves the entries of the leaf `at` from position `place` on to the end of the leaf `target`,
+   * which is empty or has smaller keys.
    */
   moveFrom(at: number, place: number, target: number): void {
     const { counts, sorted } = this.#directory
@@ -90,7 +96,7 @@ export class Leaves {
     sorted[at] = Math.min(place, sorted[at] as number)
   }
 
-  /** Sorts the entries at the end of a leaf into the others. */
+  /** Sorts a leaf by inserting its unsorted last entries into the sorted part. */
   sort(at: number): void {
     const count = this.#directory.counts[at] as number
     const sorted = this.#directory.sorted[at] as number
@@ -109,7 +115,10 @@ export class Leaves {
     this.#directory.sorted[at] = count
   }
 
-  /** The first of the sorted positions below `limit` whose key is not below this one. */
+  /**
+   * Returns the first position below `limit` whose key is not below `key`, or `limit`. That part of
+   * the leaf must be sorted.
+   */
   lowerBound(at: number, limit: number, key: Bytes, start: number, end: number): number {
     const words = this.#wordsAt(at)
     const first = this.#firstWordAt(at)
@@ -123,7 +132,10 @@ export class Leaves {
     return low
   }
 
-  /** The matching entries of an unsorted leaf in order. For few matches: O(leaf + matches²). */
+  /**
+   * Returns the entries of an unsorted leaf that `passes` accepts, in key order. Meant for few
+   * matches: O(leaf + matches²).
+   */
   matchingInOrder(at: number, passes: (address: number) => boolean): number[] {
     const words = this.#wordsAt(at)
     const first = this.#firstWordAt(at)
@@ -141,7 +153,7 @@ export class Leaves {
     return few
   }
 
-  /** Loads the beginning of each entry into the cache. */
+  /** Loads the header and the start of the key of each entry of a leaf into the CPU cache. */
   prefetch(at: number): void {
     const first = this.#firstWordAt(at)
     this.#records.prefetch(this.#wordsAt(at), first, first + (this.#directory.counts[at] as number))
@@ -151,7 +163,7 @@ export class Leaves {
     return this.#arena.words[(this.#directory.addresses[at] as number) >>> this.#arena.shift] as Uint32Array
   }
 
-  /** The position of the first entry. */
+  /** The word position of a leaf's first entry address within its segment. */
   #firstWordAt(at: number): number {
     return (((this.#directory.addresses[at] as number) & this.#arena.mask) << 1) + FIRST
   }
@@ -165,14 +177,16 @@ export function setOwner(arena: Arena, leaf: number, owner: number): void {
   arena.wordsOf(leaf)[arena.wordAt(leaf) + OWNER] = owner
 }
 
-/** Reads one word of each cache line. See `prefetch`. */
+/** Reads one word of each cache line in the range, to load it into the CPU cache. */
 function touched(words: Uint32Array, first: number, last: number): number {
   let sum = 0
   for (let at = first; at <= last; at += LINE_WORDS) sum = (sum + (words[at] as number)) | 0
   return sum
 }
 
-/** The position of an address that must exist. */
+/**
+ * Returns the position of `address` in `words`, searching from `first`. The address must be there.
+ */
 function placeOf(words: Uint32Array, first: number, address: number): number {
   let place = first
   while (words[place] !== address) place++

@@ -17,13 +17,13 @@ const MAX_TRIES = 500
 /** Number of entries that one call examines, which takes a few milliseconds. */
 const MAX_LOOKS = 20_000
 /**
- * Hashes are not distributed evenly. Starting up to this many entries after a random hash
- * compensates that.
+ * Entries after a large gap between hashes would be picked too often. Skipping a random number of
+ * entries, up to this many, evens that out.
  */
 const MAX_SKIPPED = 1_000
 const HASHES = 2 ** 32
 
-/** Returned instead of an address. */
+/** Results of `sample` that are no address: there is no key, or the search needs another call. */
 export const NO_KEY = 0
 export const UNFINISHED = -1
 
@@ -35,7 +35,10 @@ export class RandomKeySampler {
   /** Where an unfinished search continues: slot and hash. */
   #slot = 0
   #hash = 0
-  /** Number of slots that it still has to examine. 0: no search is in progress. */
+  /**
+   * The number of slots that the unfinished search still has to examine. 0 if no search is in
+   * progress.
+   */
   #slotsLeft = 0
 
   constructor(indexes: Indexes, random: Random) {
@@ -44,7 +47,10 @@ export class RandomKeySampler {
     this.#sampler = new EntrySampler(indexes.tables, SlotSet.all(), random)
   }
 
-  /** Returns the address of an entry. `UNFINISHED` if another call may find one. */
+  /**
+   * Returns the address of a random live entry, `NO_KEY`, or `UNFINISHED` if another call may find
+   * one.
+   */
   sample(nowMs: number, database: number, mayPick: (slot: number) => boolean): number {
     const { entries, tombstones } = this.#indexes
     if (entries === tombstones.size) return NO_KEY
@@ -92,8 +98,8 @@ export class RandomKeySampler {
   }
 
   /**
-   * Starts at a random entry of a slot that is chosen by its number of live entries. The search
-   * ends with the entries before it.
+   * Starts a search at a random entry of a slot, which is chosen in proportion to its live entries.
+   * The search wraps around, and ends with the earlier entries of that slot.
    */
   #begin(live: (slot: number) => number): void {
     let total = 0

@@ -19,7 +19,7 @@ import type { Allocate, SlotTables } from './slot-tables.ts'
 import { SortedIndex } from './sorted-index.ts'
 import { TableCursor } from './table-cursor.ts'
 
-/** The bits of a set of indexes. */
+/** Bits that name the two search indexes in a bit mask. */
 export const PREFIX_INDEX = 1
 export const SUFFIX_INDEX = 2
 
@@ -27,7 +27,10 @@ export const SUFFIX_INDEX = 2
 const ENTRIES_PER_LEAF = 176
 /** The average memory of an entry in both indexes. */
 export const SEARCH_INDEX_BYTES: number = (2 * LEAF_GRANULES * GRANULE_BYTES) / ENTRIES_PER_LEAF
-/** A new entry can split a leaf in each index. */
+/**
+ * The fewest unused leaves to keep, because one new entry can split a leaf in each of the two
+ * indexes.
+ */
 const MIN_SPARE_LEAVES = 2
 
 interface Part {
@@ -40,7 +43,7 @@ interface Part {
 }
 
 export class SearchIndexes {
-  /** The indexes that this member itself has used within `UNUSED_INDEX_MS`. */
+  /** A bit mask of the indexes that this member itself has used within `UNUSED_INDEX_MS`. */
   used = 0
   readonly #store: { readonly entries: number }
   readonly #arena: Arena
@@ -48,7 +51,7 @@ export class SearchIndexes {
   readonly #prefix: Part
   readonly #suffix: Part
   readonly #parts: readonly Part[]
-  /** The parts that are complete or being built. */
+  /** The indexes that are complete or being built. */
   #active: Part[] = []
   /** Addresses of unused leaves. Each one stores its position in this list. */
   readonly #spare: number[] = []
@@ -81,14 +84,14 @@ export class SearchIndexes {
     return this.#prefix.index.directoryBytes + this.#suffix.index.directoryBytes
   }
 
-  /** This member uses these indexes, so `build` completes them. */
+  /** Notes that this member uses the indexes in the bit mask, so that they are built and kept. */
   use(indexes: number, nowMs: number): void {
     for (const part of this.#parts) if ((indexes & part.bit) !== 0) part.usedMs = nowMs
     this.used |= indexes
     this.keep(indexes, nowMs)
   }
 
-  /** Like `use`, for indexes that another member uses. */
+  /** Builds and keeps the indexes in the bit mask, without counting them as used by this member. */
   keep(indexes: number, nowMs: number): void {
     for (const part of this.#parts) {
       if ((indexes & part.bit) === 0) continue
@@ -97,7 +100,10 @@ export class SearchIndexes {
     }
   }
 
-  /** Adds about `steps` entries to an incomplete index. Returns false if there is none. */
+  /**
+   * Adds about `steps` entries to an index that is being built. Returns false if no index is
+   * incomplete.
+   */
   build(steps: number): boolean {
     const part = this.#parts.find((one) => !one.cursor.isAtEnd && this.#active.includes(one))
     if (part === undefined) return false
@@ -124,7 +130,10 @@ export class SearchIndexes {
     }
   }
 
-  /** Frees surplus spare leaves, except one that a full store would soon allocate again. */
+  /**
+   * Frees the spare leaves that are not needed. Keeps one extra, which a full store would soon
+   * allocate again.
+   */
   trim(): void {
     while (this.#spare.length > this.#wantedSpare + 1) this.#arena.free(this.#spare.pop() as number)
   }
@@ -148,12 +157,15 @@ export class SearchIndexes {
     for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) index.remove(address)
   }
 
-  /** The entry at `from` was moved to `to`. Both records must be complete. */
+  /**
+   * Updates the indexes after an entry was copied from `from` to `to`. Both records must be
+   * complete.
+   */
   replace(from: number, to: number, slot: number, hash: number): void {
     for (const { cursor, index } of this.#active) if (cursor.hasPassed(slot, hash)) index.replace(from, to)
   }
 
-  /** A leaf was copied to `to`. */
+  /** Updates the reference to a leaf after its block was copied from `from` to `to`. */
   moveLeaf(from: number, to: number): void {
     const owner = ownerOf(this.#arena, from)
     this.#arena.setType(to, BlockType.Leaf)
@@ -161,7 +173,10 @@ export class SearchIndexes {
     else (owner === LeafOwner.Reversed ? this.#suffix : this.#prefix).index.moveLeaf(from, to)
   }
 
-  /** The arena was reset. An index that was complete stays so. */
+  /**
+   * Empties the indexes when the arena is reset. An index that was complete still counts as
+   * complete.
+   */
   clear(): void {
     for (const { index } of this.#parts) index.clear()
     this.#spare.length = 0
@@ -182,7 +197,10 @@ export class SearchIndexes {
     this.#spare.push(leaf)
   }
 
-  /** For an index with emptier leaves than expected. The store then shrinks to its limit again. */
+  /**
+   * Allocates a leaf beyond the memory limit, for an index whose leaves are emptier than expected.
+   * The store later shrinks to its limit again.
+   */
   #allocateAboveLimit(): number {
     const arena = this.#arena
     const { limitGranules } = arena

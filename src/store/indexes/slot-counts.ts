@@ -3,11 +3,11 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASE_NUMBERS } from '../../model/stored-key.ts'
 
 export class SlotCounts {
-  /** The sums by database. */
+  /** The total count of each database over all slots. */
   readonly inDatabase: Uint32Array = new Uint32Array(DATABASE_NUMBERS)
-  /** By slot, for database 0. */
+  /** The count of each slot in database 0. */
   readonly #first = new Uint32Array(SLOT_COUNT)
-  /** By slot and database, for the others. Few slots have any. */
+  /** The counts of the other databases, by slot and database. A map, because few slots have any. */
   readonly #others = new Map<number, number>()
 
   of(slot: number, database: number): number {
@@ -22,7 +22,7 @@ export class SlotCounts {
     else this.#others.set(slot * DATABASE_NUMBERS + database, count)
   }
 
-  /** O(slots). */
+  /** Sets all counts of a database to 0. O(slots). */
   clearDatabase(database: number): void {
     this.inDatabase[database] = 0
     if (database === 0) this.#first.fill(0)

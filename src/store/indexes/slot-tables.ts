@@ -19,8 +19,9 @@ import { GRANULE_BYTES } from '../memory/segments.ts'
 const MAX_BUCKET = 1024
 const MIN_CAPACITY = 2
 /**
- * Words: 1 has the slot and, in the low 5 bits, the depth; 2 the number of entries; 3 the lowest
- * hash of the bucket. Pairs start at 4.
+ * The layout of a bucket in 32-bit words. Word 1 has the slot and, in its low 5 bits, the depth.
+ * Word 2 is the number of entries, and word 3 the lowest hash of the bucket's range. The pairs of
+ * hash and address start at word 4.
  */
 const OWNER = 1
 const COUNT = 2
@@ -28,20 +29,26 @@ const BASE = 3
 export const PAIRS = 4
 const DEPTH_BITS = 31
 const SLOT_SHIFT = 5
-/** By depth: the part of the bucket's range that one hash is. */
+/** For each depth, 1 divided by the number of hashes that a bucket of this depth covers. */
 const SHARES = Float64Array.from({ length: 32 }, (_, depth) => 2 ** (depth - 32))
 
-/** Returns a block of the arena of at least `granules`, or 0. May change the tables. */
+/**
+ * Returns a block of the arena of at least `granules`, or 0. May evict or move entries, which
+ * changes the hash tables.
+ */
 export type Allocate = (granules: number) => number
 
 export class SlotTables {
   readonly #arena: Arena
   readonly #records: RecordLayout
-  /** By slot: its only bucket (0 if it has none or a directory), and its number of entries. */
+  /**
+   * Two words for each slot: the address of its only bucket (0 if it has none or several), and its
+   * number of entries.
+   */
   readonly slots: Uint32Array = new Uint32Array(2 * SLOT_COUNT)
   /**
-   * Of slots with more than one bucket: 2^d references by the top d bits of the hash, with
-   * repetitions.
+   * The directories of the slots that have several buckets. A directory maps the top bits of a hash
+   * to a bucket. Several positions can have the same bucket.
    */
   readonly #directories = new Map<number, Uint32Array>()
   /** Memory outside the arena that grows with the entries. */
@@ -64,7 +71,8 @@ export class SlotTables {
     let at: number
     let last: number
     if (bucket !== 0) {
-      // The range of an only bucket is known without reading its header.
+      // A slot's only bucket covers all hashes and has all its entries, so the bucket's header need
+      // not be read.
       words = arena.words[bucket >>> arena.shift] as Uint32Array
       const count = this.slots[2 * slot + 1] as number
       at = ((bucket & arena.mask) << 1) + PAIRS
@@ -91,7 +99,7 @@ export class SlotTables {
    */
   entryAt(slot: number, position: number): number {
     const only = this.slots[2 * slot] as number
-    // The size of an only bucket is known without reading its header.
+    // A slot's only bucket has all its entries, so the bucket's header need not be read.
     if (only !== 0 && this.count(slot) > 0) return this.#addressIn(only, Math.floor(position * this.count(slot)))
     const bucket = this.#bucketOf(slot, position * 2 ** 32)
     if (bucket === 0) return 0
@@ -106,7 +114,10 @@ export class SlotTables {
     return this.#arena.wordsOf(bucket)[this.#arena.wordAt(bucket) + PAIRS + 2 * index + 1] as number
   }
 
-  /** Memory of one entry in the bucket for this hash. There must be one. */
+  /**
+   * Returns the memory of the bucket for this hash, divided by its number of entries. The bucket
+   * must not be empty.
+   */
   bytesOfPair(slot: number, hash: number): number {
     const bucket = this.#bucketOf(slot, hash)
     return (this.#arena.sizeOf(bucket) * GRANULE_BYTES) / this.#countOf(bucket)
@@ -125,7 +136,7 @@ export class SlotTables {
       const splits = count >= MAX_BUCKET
       const block = allocate(granulesFor(bucket === 0 ? MIN_CAPACITY : splits ? MAX_BUCKET : grown(count)))
       if (block === 0) return false
-      // The allocation may have changed or moved the bucket.
+      // The allocation may have evicted entries or moved the bucket. In that case, start again.
       if (this.#bucketOf(slot, hash) !== bucket || (bucket !== 0 && this.#countOf(bucket) !== count)) {
         this.#arena.free(block)
       } else if (bucket === 0) {
@@ -141,7 +152,7 @@ export class SlotTables {
     }
   }
 
-  /** The key must be new, and `makeRoom` must have succeeded. */
+  /** Adds an entry to the table. Its key must be new, and `makeRoom` must have succeeded. */
   insert(slot: number, hash: number, address: number): void {
     const bucket = this.#bucketOf(slot, hash)
     const words = this.#arena.wordsOf(bucket)
@@ -155,7 +166,7 @@ export class SlotTables {
     this.slots[2 * slot + 1] = (this.slots[2 * slot + 1] as number) + 1
   }
 
-  /** The address must exist. */
+  /** Removes an entry, which must be in the table. Shrinks or frees its bucket if possible. */
   remove(slot: number, hash: number, address: number): void {
     const bucket = this.#bucketOf(slot, hash)
     const words = this.#arena.wordsOf(bucket)
@@ -170,7 +181,7 @@ export class SlotTables {
     else if (this.#capacityOf(bucket) > 2 * count + 8) this.#arena.shrink(bucket, granulesFor(grown(count - 1)))
   }
 
-  /** The entry with this hash has moved. */
+  /** Replaces the address `from` of the entry with this hash by `to`. */
   replace(slot: number, hash: number, from: number, to: number): void {
     const bucket = this.#bucketOf(slot, hash)
     const words = this.#arena.wordsOf(bucket)
@@ -196,7 +207,10 @@ export class SlotTables {
     }
   }
 
-  /** A bucket was copied to `to`, which is at least as long. */
+  /**
+   * Updates the references to a bucket after it was copied to the block `to`, which is at least as
+   * long.
+   */
   moveBucket(bucket: number, to: number): void {
     this.#arena.setType(to, BlockType.Bucket)
     this.#redirect(bucket, to)
@@ -303,7 +317,7 @@ export class SlotTables {
     this.slots[2 * slot] = 0
   }
 
-  /** The position of the pair. */
+  /** Returns the position in `words` of the pair with this hash and address, which must exist. */
   #placeOf(words: Uint32Array, first: number, hash: number, address: number): number {
     let at = lowerBound(words, first, hash)
     while (words[at + 1] !== address) at += 2
@@ -330,7 +344,10 @@ function lowerBound(words: Uint32Array, first: number, hash: number): number {
   return seek(words, first + PAIRS, count, share, hash)
 }
 
-/** The same among `count` pairs from `begin` on. `share` is the expected relative position. */
+/**
+ * Returns the position of the first of `count` pairs from `begin` whose hash is not below `hash`.
+ * The search starts at `share`, the expected relative position from 0 to 1.
+ */
 export function seek(words: Uint32Array, begin: number, count: number, share: number, hash: number): number {
   const end = begin + 2 * count
   let at = begin + 2 * Math.floor(share * count)
@@ -344,7 +361,10 @@ function granulesFor(capacity: number): number {
   return capacity + PAIRS / 2
 }
 
-/** The capacity for `count` entries: a quarter more in a small bucket, an eighth in a large one. */
+/**
+ * Returns the capacity of a bucket for `count` entries: a quarter more if it is small, an eighth
+ * more if it is large.
+ */
 function grown(count: number): number {
   return Math.min(MAX_BUCKET, count + Math.max(2, Math.min(8, count >>> 2), count >>> 3))
 }

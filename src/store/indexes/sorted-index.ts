@@ -21,9 +21,9 @@ import { InnerNodes } from './inner-nodes.ts'
 import { KeyComparator } from './key-comparator.ts'
 import { LEAF_REFERENCES, Leaves } from './leaves.ts'
 
-/** A smaller leaf is merged with a neighbour if possible. */
+/** A leaf with fewer entries than this is merged with a neighbour if possible. */
 const SMALL_LEAF = 80
-/** The largest size of a merged leaf, which leaves room to grow. */
+/** The most entries that a merged leaf may have, so that it has room to grow. */
 const JOINED_LEAVES = 192
 
 export class SortedIndex {
@@ -48,8 +48,8 @@ export class SortedIndex {
   }
 
   /**
-   * Adds an entry with a new key. `leaf` is a block of `LEAF_GRANULES` that may be used. Returns
-   * whether it was.
+   * Adds an entry with a new key. `leaf` is a spare block of `LEAF_GRANULES`, in case a new leaf is
+   * needed. Returns whether that block was used.
    */
   insert(address: number, leaf: number): boolean {
     const directory = this.#directory
@@ -69,7 +69,7 @@ export class SortedIndex {
     if (at === directory.first && comparator.compare(directory.firstKeys[at] as number, key, start, end) > 0)
       directory.setFirstKey(at, address)
     if (count < LEAF_REFERENCES) {
-      // An entry that follows the last sorted one is sorted.
+      // The last leaf stays sorted if the new key is above all of its keys, as with ascending keys.
       const follows =
         last &&
         directory.sorted[at] === count &&
@@ -85,14 +85,15 @@ export class SortedIndex {
     }
     const middle = LEAF_REFERENCES / 2
     const next = this.#open(leaf, at, leaves.reference(at, middle))
-    // The inner nodes may have moved the leaf.
+    // Adding a leaf may have split an inner node, so `at` may no longer be the index of the old
+    // leaf.
     const lower = directory.previous(next)
     leaves.moveFrom(lower, middle, next)
     leaves.append(comparator.compare(directory.firstKeys[next] as number, key, start, end) < 0 ? next : lower, address)
     return true
   }
 
-  /** The entry must exist, and its record must be complete. */
+  /** Removes an entry. It must be in the index, and its record must still be readable. */
   remove(address: number): void {
     const directory = this.#directory
     const at = this.#leafOf(address)
@@ -110,24 +111,26 @@ export class SortedIndex {
     if (count < SMALL_LEAF) this.#join(at)
   }
 
-  /** The entry at `from` was moved to `to`. Both records must be complete. */
+  /**
+   * Updates the index after an entry was copied from `from` to `to`. Both records must be complete.
+   */
   replace(from: number, to: number): void {
     const at = this.#leafOf(from)
     this.#leaves.replace(at, from, to)
-    // Both have the same key.
+    // The key is unchanged, so the inner node needs only the new address.
     if (this.#directory.firstKeys[at] === from) this.#directory.firstKeys[at] = to
   }
 
-  /** A leaf was copied to `to`. */
+  /** Updates the reference to a leaf after its block was copied to `to`. */
   moveLeaf(leaf: number, to: number): void {
     this.#directory.addresses[this.#leafOf(this.#leaves.firstEntryOf(leaf))] = to
   }
 
   /**
-   * Visits the matching entries in order whose keys start with `prefix` and are not below `from`,
-   * which also starts with it. Ends when `visit` returns false or `maxLooks` entries were examined,
-   * and returns the last one, or 0 at the end. `passes` and `visit` must not change the index. With
-   * `few` expected matches, leaves are not sorted. Only for keys that are not reversed.
+   * Scans the keys with `prefix` in order, starting at `from`, and calls `visit` for each entry
+   * that `passes` accepts. Stops when `visit` returns false or after `maxLooks` entries, and
+   * returns the address of the last one, or 0 at the end. The callbacks must not change the index.
+   * Set `few` if few matches are expected, to avoid sorting leaves. Not for the reversed index.
    */
   scan(
     prefix: Bytes,
@@ -176,7 +179,8 @@ export class SortedIndex {
     const end = directory.findLast(key)
     for (let at = begin; ; at = directory.next(at)) {
       const count = directory.counts[at] as number
-      // All keys between two matching ones match.
+      // All keys in the leaves between the first and the last one match, so they need no
+      // comparison.
       const all = at !== begin && at !== end
       this.#leaves.prefetch(at)
       for (let place = 0; place < count; place++) {

@@ -19,12 +19,15 @@ export class TableCursor {
     return this.#slot === SLOT_COUNT
   }
 
-  /** Whether an entry with this slot and hash comes before the next step. */
+  /** Whether the walk has already passed the position of an entry with this slot and hash. */
   hasPassed(slot: number, hash: number): boolean {
     return slot < this.#slot || (slot === this.#slot && hash < this.#hash)
   }
 
-  /** Returns the addresses of the next `count` entries, and of those with the same last hash. */
+  /**
+   * Returns the addresses of the next `count` entries, plus any further ones with the same hash as
+   * the last.
+   */
   next(count: number): number[] {
     const addresses: number[] = []
     let isFull = false

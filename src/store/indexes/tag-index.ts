@@ -10,13 +10,19 @@ import type { Entry } from '../../model/entry.ts'
 import { hashTags, MAX_TAGS } from '../../model/tags.ts'
 import { type RecordLayout, TAG_LINK_WORDS } from '../memory/record-layout.ts'
 
-/** Memory of the store for each bucket. Higher: more entries with other tags are examined. */
+/**
+ * The tag index has one bucket for this many bytes of the store. Higher: an invalidation examines
+ * more entries with other tags.
+ */
 const BYTES_PER_BUCKET = 4096
 const MIN_BUCKETS = 64
 
 const NEXT = 1
 const PREVIOUS = 2
-/** The bucket of an unused link. A record is only once in a list, whatever its tags are. */
+/**
+ * Marks a link as unused. If two tags of a record have the same bucket, only the first link is in
+ * that bucket's list.
+ */
 const NO_BUCKET = 0xffffffff
 
 export class TagIndex {
@@ -24,7 +30,7 @@ export class TagIndex {
   readonly #buckets: number
   #heads = new Uint32Array(0)
   readonly #hashes = new Float64Array(MAX_TAGS)
-  /** The list that is being read, and its next entry. */
+  /** The bucket whose list `next` is reading, and the address of the next entry in it. */
   #bucket = NO_BUCKET
   #cursor = 0
 
@@ -33,12 +39,15 @@ export class TagIndex {
     this.#buckets = Math.max(MIN_BUCKETS, Math.floor(arenaBytes / BYTES_PER_BUCKET))
   }
 
-  /** Whether `begin` was called, and neither the end of its list nor `clear` has followed. */
+  /** Whether an iteration that `begin` has started is still in progress. */
   get isReading(): boolean {
     return this.#bucket !== NO_BUCKET
   }
 
-  /** Begins to read the entries that have a tag now, and some others. */
+  /**
+   * Starts to iterate over the entries that have a tag. Entries with other tags in the same bucket
+   * are included.
+   */
   begin(hash: number): void {
     this.#bucket = this.#bucketOf(hash)
     this.#cursor = this.#heads[this.#bucket] ?? 0
@@ -52,7 +61,9 @@ export class TagIndex {
     return address
   }
 
-  /** `entry` is the content of the record. */
+  /**
+   * Links the record at `address` into the list of each of its tags. `entry` is the decoded record.
+   */
   add(address: number, entry: Entry): void {
     if (this.#heads.length === 0) this.#heads = new Uint32Array(this.#buckets)
     const words = this.#records.wordsOf(address)
@@ -67,7 +78,10 @@ export class TagIndex {
     }
   }
 
-  /** Removes a record from its lists. `copy` takes its place, unless it is 0. */
+  /**
+   * Unlinks a record from the lists of its tags. If `copy` is not 0, the record at that address
+   * takes its place.
+   */
   remove(address: number, copy: number = 0): void {
     const words = this.#records.wordsOf(address)
     const count = this.#records.tagCount(address)
@@ -87,7 +101,10 @@ export class TagIndex {
     this.#bucket = NO_BUCKET
   }
 
-  /** Makes two records neighbours. 0 is an end of the list. */
+  /**
+   * Links two records as neighbours in the list of a bucket. An address of 0 stands for the start
+   * or the end of the list.
+   */
   #join(bucket: number, first: number, second: number): void {
     if (first === 0) this.#heads[bucket] = second
     else this.#records.wordsOf(first)[this.#linkOf(first, bucket) + NEXT] = second

@@ -2,8 +2,8 @@
  * Arena: the memory allocator of the store.
  *
  * It is a two-level segregated fit allocator (Masmano, Ripoll, Crespo and Real, "TLSF", 2004) over
- * any number of segments (`segments.ts`). Blocks are counted in granules of 8 bytes. Their first word
- * has their length and some flags. A free block also has its length in the last word, so that
+ * any number of segments (`segments.ts`). Blocks are measured in granules of 8 bytes. Their first
+ * word has their length and some flags. A free block also has its length in the last word, so that
  * neighbours are merged at once, and is in a list of blocks of similar size (`free-lists.ts`).
  * Allocating and freeing are O(1). A block of more than half a segment gets a segment of its own.
  *
@@ -20,7 +20,8 @@ import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
 import { GRANULE_BYTES, PAGE_GRANULES, Segments } from './segments.ts'
 
 /**
- * The content of a block, which tells who can move it. A `BlockType.Held` block has none yet.
+ * The kind of content of a block, which decides how it is moved. A `Held` block is allocated but
+ * has no content yet.
  */
 export const BlockType = codes('BlockType', {
   Entry: 0,
@@ -35,12 +36,15 @@ const PREVIOUS_FREE = 2
 const TYPE_SHIFT = 2
 const TYPE_BITS = 3 << TYPE_SHIFT
 const FLAG_BITS = (1 << SIZE_SHIFT) - 1
-/** The last granule of a shared segment: a used block that ends merging and clearing. */
+/**
+ * The header in the last granule of a shared segment. This sentinel looks like a used block, so
+ * merging and clearing stop there.
+ */
 const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
 
 /**
- * A free block needs four words: length and flags, the next and the previous block in its list, and
- * its length again.
+ * The smallest block. A free block needs four words: length and flags, the next and the previous
+ * block in its list, and its length again.
  */
 export const MIN_GRANULES = 2
 /**
@@ -52,11 +56,14 @@ const OWN_SLACK_GRANULES = 2
 export class Arena extends Segments {
   readonly #free = new FreeLists(this)
   #emptySegments = 0
-  /** The block that `clear` expects to be freed. */
+  /**
+   * The block that `lengthen` is evacuating. `free` only notes its release, so that the block can
+   * join the cleared extent.
+   */
   #condemned = 0
   #condemnedFreed = false
 
-  /** Size of all segments. Above the limit only after `setLimit`. */
+  /** The size of all segments. It exceeds the limit only after the limit was lowered. */
   get takenBytes(): number {
     return this.takenGranules * GRANULE_BYTES
   }
@@ -66,7 +73,10 @@ export class Arena extends Segments {
     return this.#free.granules * GRANULE_BYTES
   }
 
-  /** After a lower limit, the owners of blocks free memory until `isOverLimit` is false. */
+  /**
+   * Changes the limit. After a lower one, the owners of blocks must free memory until `isOverLimit`
+   * is false.
+   */
   setLimit(limitBytes: number): void {
     this.limitGranules = Math.floor(limitBytes / GRANULE_BYTES)
     if (this.isOverLimit && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
@@ -76,7 +86,7 @@ export class Arena extends Segments {
     return this.takenGranules > this.limitGranules
   }
 
-  /** Memory that could still be allocated, if it were in one piece. Negative above the limit. */
+  /** The total free memory below the limit, which may be fragmented. Negative above the limit. */
   get spareGranules(): number {
     return this.#free.granules + this.limitGranules - this.takenGranules
   }
@@ -86,7 +96,10 @@ export class Arena extends Segments {
     return this.segmentGranules >>> 1
   }
 
-  /** How much of the limit a block of this length uses. */
+  /**
+   * Returns the memory that a block of this length counts against the limit. A block with a segment
+   * of its own is rounded up to whole pages.
+   */
   chargeOf(granules: number): number {
     return granules > this.sharedGranules ? ownGranules(granules) : granules
   }
@@ -103,8 +116,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * A block of type `BlockType.Held` with at least `granules`, or 0. Its content is undefined except
-   * for the first word.
+   * Allocates a block of at least `granules` with the type `Held`, or returns 0. Its content after
+   * the header word is undefined.
    */
   allocate(granules: number): number {
     if (granules > this.sharedGranules) return this.#allocateOwn(granules)
@@ -128,14 +141,17 @@ export class Arena extends Segments {
     return this.#free.find(granules) !== 0 || this.#newSharedGranules(granules) > 0
   }
 
-  /** A block of exactly `granules` outside the limit. Valid until the next call, and never freed. */
+  /**
+   * Returns a temporary block of exactly `granules` that does not count against the limit. It is
+   * valid until the next call, and must not be freed.
+   */
   scratch(granules: number): number {
     const block = this.scratchBlock
     this.#setSize(block, granules)
     return block
   }
 
-  /** The content of the block may be overwritten at once. */
+  /** Frees a block and merges it with free neighbours. Its content may be overwritten at once. */
   free(address: number): void {
     if (address === this.#condemned) {
       this.#condemnedFreed = true
@@ -168,8 +184,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Frees the end of a block if it is large enough for a block. Not for segments with a single
-   * block.
+   * Shortens a block to `granules` and frees the rest, if the rest is large enough to be a block.
+   * Has no effect on a block with a segment of its own.
    */
   shrink(address: number, granules: number): void {
     const size = this.sizeOf(address)
@@ -179,8 +195,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Makes the end of a used block a held one, if it is large enough for a block. Returns the length
-   * of the first part.
+   * Splits a used block after `granules`, if the rest is large enough to be a block. The rest gets
+   * the type `Held`. Returns the length of the first part.
    */
   split(address: number, granules: number): number {
     const size = this.sizeOf(address)
@@ -192,14 +208,14 @@ export class Arena extends Segments {
     return kept
   }
 
-  /** Whether no block follows in the segment. */
+  /** Whether a block is the last one in its segment. */
   isLast(address: number): boolean {
     return !this.reaches(address, this.sizeOf(address) + 1)
   }
 
   /**
-   * Frees the last block of a segment, and releases its memory. Returns the number of granules that
-   * were copied for this.
+   * Frees the last block of a segment and shortens the segment, which copies its remaining blocks
+   * to a new buffer. Returns the number of copied granules.
    */
   truncate(last: number): number {
     const segment = last >>> this.shift
@@ -231,7 +247,10 @@ export class Arena extends Segments {
     return first
   }
 
-  /** Extends a block in place if the next one is free. */
+  /**
+   * Extends a block in place to `granules`. Returns false unless a free block of sufficient size
+   * follows it.
+   */
   grow(address: number, granules: number): boolean {
     if (this.isOwn(address)) return false
     const size = this.sizeOf(address)
@@ -252,8 +271,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * The free block directly before this one, else this one. With `fromStart`, the first block of
-   * the segment.
+   * Returns where an extent that includes this block starts: at the free block directly before it,
+   * or else at the block itself. With `fromStart`, returns the first block of the segment.
    */
   extentStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
@@ -263,14 +282,14 @@ export class Arena extends Segments {
     return ((words[at] as number) & PREVIOUS_FREE) !== 0 ? address - (words[at - 1] as number) : address
   }
 
-  /** Whether the segment has `granules` from the start of this block on. */
+  /** Whether at least `granules` lie between the start of this block and the end of its segment. */
   reaches(address: number, granules: number): boolean {
     return (address & this.mask) - 1 + granules <= this.blockGranulesAt(address)
   }
 
   /**
-   * Clears the blocks from `start` on until there is one block of `granules`. See `lengthen`. Returns
-   * 0 if that is impossible. The cleared blocks are free then.
+   * Clears adjacent blocks from `start` on (see `lengthen`), and returns them as one block of
+   * `granules`. If that is impossible, frees what was cleared and returns 0.
    */
   clear(start: number, granules: number, evacuate: (address: number, type: BlockType) => boolean): number {
     const cleared = this.lengthen(start, 0, granules, evacuate)
@@ -284,10 +303,10 @@ export class Arena extends Segments {
   }
 
   /**
-   * Extends the cleared block at `start`, which has `cleared` granules, until it has `granules`. Returns
-   * its new length, which is shorter if the segment ends or a block cannot be freed. `evacuate`
-   * frees a used block, for example by moving its entry, and returns whether it did. The cleared
-   * block has the type `BlockType.Held` and can be extended again. O(blocks in the way).
+   * Extends the cleared block at `start`, which has `cleared` granules, until it has `granules`.
+   * Returns its new length, which is shorter if the segment ends or a block cannot be freed.
+   * `evacuate` frees a used block, for example by moving its entry, and returns whether it did. The
+   * cleared block has the type `BlockType.Held` and can be extended again. O(blocks in the way).
    */
   lengthen(
     start: number,
@@ -314,7 +333,8 @@ export class Arena extends Segments {
         if (!gone) break
       }
       length += this.sizeOf(at)
-      // Marked as used, so that no freed block is merged with it and nothing is moved into it.
+      // Mark the cleared extent as used, so that no freed block is merged with it and nothing is
+      // moved into it.
       const words = this.wordsOf(start)
       const first = this.wordAt(start)
       words[first] =
@@ -340,13 +360,19 @@ export class Arena extends Segments {
     return segment * this.segmentGranules + 1
   }
 
-  /** The length of a new segment for a block of `wanted`. 0 if the limit leaves too little. */
+  /**
+   * Returns the length of a new shared segment for a block of `wanted` granules, or 0 if the limit
+   * leaves too little.
+   */
   #newSharedGranules(wanted: number): number {
     const granules = Math.min(this.segmentGranules, this.limitGranules - this.takenGranules)
     return granules < PAGE_GRANULES || granules - 2 < wanted ? 0 : granules
   }
 
-  /** The first granule is unused, and the last one is `END`. */
+  /**
+   * Adds a shared segment with one free block. Its first granule is unused, and its last one is the
+   * sentinel `END`.
+   */
   #addShared(wanted: number): boolean {
     const granules = this.#newSharedGranules(wanted)
     const segment = granules === 0 ? -1 : this.addSegment(granules, false)
@@ -370,7 +396,7 @@ export class Arena extends Segments {
     this.releaseSegment(block >>> this.shift)
   }
 
-  /** There must be one. */
+  /** Returns the free block of a completely empty segment. There must be such a segment. */
   #anyEmpty(): number {
     for (let segment = 0; ; segment++) {
       const block = segment * this.segmentGranules + 1

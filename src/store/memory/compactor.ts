@@ -5,36 +5,51 @@
  * blocks. A used block in the way moves to a free block elsewhere. If none is large enough, the
  * block slides to the other side of the gap, which needs no free memory. New blocks are cut from
  * the gap. A gap that reaches the end is cut off its segment, so that its memory can become part of
- * a new one. That is not done for small blocks while passes provide them.
+ * a new one. When the caller needs a small block and the gap has already provided one, the gap is
+ * freed instead.
  *
  * So any block can be provided if that much memory is free, apart from `MIN_FREE_SHARE` of each
  * segment. The work can be interrupted after each block.
  *
- * A rest of the gap stays in its place until the pass ends. A new pass begins at the start of a
- * segment, and would slide all blocks again that the last one has moved together.
+ * When the work pauses, a minimal part of the gap stays allocated to mark the position. A new pass
+ * would begin at the start of a segment, and slide the compacted blocks again.
  */
 import { type Arena, type BlockType, MIN_GRANULES } from './arena.ts'
 import { PAGE_GRANULES } from './segments.ts'
 
-/** A segment with less free memory is not worth the moves. Below the reserve of the store. */
+/**
+ * A segment with a smaller share of free memory is not worth compacting. Must be below
+ * `RESERVE_SHARE`.
+ */
 const MIN_FREE_SHARE = 1 / 256
 
-/** Copies a block to one that is at least as long, and updates all references. Frees neither. */
+/**
+ * Copies a block to one that is at least as long, and updates all references to it. Frees neither
+ * block.
+ */
 type Move = (from: number, to: number, type: BlockType) => void
 
 export class Compactor {
   readonly #arena: Arena
   readonly #move: Move
-  /** A held block, unless `gapGranules` is 0. */
+  /**
+   * The address of the gap, the block that collects the free memory of a segment. Valid only if
+   * `gapGranules` is not 0.
+   */
   #gap = 0
-  /** Free memory that the arena counts as used. */
+  /**
+   * The size of the gap. This memory is free for new blocks, although the arena counts it as used.
+   */
   gapGranules = 0
-  /** Whether a block was cut from the gap since it entered its segment. */
+  /** Whether a block was allocated from the gap during the current pass over a segment. */
   #hasServed = false
-  /** The block that is sliding, outside its segment. 0: none. */
+  /**
+   * The temporary copy of a block that is sliding to the other side of the gap. Valid while
+   * `#liftedType` is not null.
+   */
   #lifted = 0
   #liftedType: BlockType | null = null
-  /** The work of the current step. */
+  /** The work done in the current step: 1, plus 1 for each copied page. */
   #cost = 0
 
   constructor(arena: Arena, move: Move) {
@@ -57,8 +72,8 @@ export class Compactor {
   }
 
   /**
-   * Moves the gap past one block, or ends its pass. Returns the work: 1, and 1 for each page that
-   * was copied. Returns 0 if there is no free memory to join.
+   * Moves the gap past one block, or ends its pass over a segment. Returns the work done: 1, plus 1
+   * for each copied page. Returns 0 if no segment is worth compacting.
    */
   step(isForSmall: boolean): number {
     const arena = this.#arena
@@ -73,7 +88,7 @@ export class Compactor {
     return this.#cost
   }
 
-  /** Returns the gap to the arena, except for the rest from which the pass continues. */
+  /** Frees the gap, except for a minimal block that marks where the pass continues. */
   pause(): void {
     if (this.gapGranules === 0) return
     this.#arena.shrink(this.#gap, MIN_GRANULES)
@@ -88,7 +103,7 @@ export class Compactor {
     return true
   }
 
-  /** The arena was reset. */
+  /** Forgets the gap, after the arena was reset. */
   reset(): void {
     this.gapGranules = 0
   }
@@ -121,7 +136,8 @@ export class Compactor {
     let to = arena.allocateFree(granules)
     if (to === 0) {
       if (this.gapGranules === 0) return false
-      // The old and the new place may overlap, and the indexes read both during a move.
+      // Move through a scratch block, because the old and the new place may overlap, and the
+      // indexes read both during a move.
       to = this.#lifted = arena.scratch(granules)
       this.#liftedType = type
     }

@@ -9,12 +9,12 @@ import type { Segments } from './segments.ts'
 
 const LIST_COUNT = 512
 /**
- * Number of blocks to try in the list that may also have shorter blocks, before a list with larger
- * blocks is used.
+ * The size class of a request also has blocks that are too short. `find` tries this many of its
+ * blocks before it uses a larger class.
  */
 const TRIES = 4
 
-/** The first word of a block has its length above some flags. */
+/** The first word of a block has flags in this many low bits, and the block's length above them. */
 export const SIZE_SHIFT = 5
 const NEXT = 1
 const PREVIOUS = 2
@@ -25,14 +25,17 @@ export class FreeLists {
   readonly #bitmap = new Uint32Array(LIST_COUNT / 32)
   /** Total length of all free blocks. */
   granules = 0
-  /** The same by segment. */
+  /** The total length of the free blocks of each segment. */
   #granulesIn = new Uint32Array(0)
 
   constructor(segments: Segments) {
     this.#segments = segments
   }
 
-  /** Must be called before the first block of a segment is added. */
+  /**
+   * Makes room for the counter of a segment. Must be called before the segment's first block is
+   * added.
+   */
   addSegment(segment: number): void {
     if (segment < this.#granulesIn.length) return
     const longer = new Uint32Array(2 * (segment + 1))
@@ -73,7 +76,7 @@ export class FreeLists {
     this.#count(block, -granules)
   }
 
-  /** A block of at least `granules`, which stays in its list, or 0. */
+  /** Returns a free block of at least `granules`, or 0. The block stays in its list. */
   find(granules: number): number {
     const list = listOf(granules)
     let block = this.#heads[list] as number
@@ -107,8 +110,8 @@ export class FreeLists {
 }
 
 /**
- * Blocks below 16 granules have a list for each length, larger ones 16 lists for each power of two. In
- * ascending order.
+ * Returns the index of the free list for a block length. Blocks below 16 granules have a list for
+ * each length, larger ones 16 lists for each power of two.
  */
 function listOf(granules: number): number {
   if (granules < 16) return granules

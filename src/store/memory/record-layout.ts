@@ -1,11 +1,11 @@
 /**
  * Record layout: reads and writes entries in blocks of the arena.
  *
- * Words of 32 bits after the first one of the block: 1 the last access, 2 the milliseconds of the
- * version (low), 3 its milliseconds (high 16 bits) and counter, 4 the length of the value and
- * flags, 5 the length of the key and the writer id. A temporary entry (one that expires,
- * or a tombstone) has four more: the expiry (low, high) and its neighbours in the
- * expiry wheel. The bytes of key and value follow.
+ * A record consists of 32-bit words. Word 0 is the header of the block, 1 the access mark, 2 the
+ * low milliseconds of the version, 3 its high 16 bits and its counter, 4 the length of the value
+ * and flags, 5 the length of the key and the writer id. A temporary entry (one that expires, or a
+ * tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
+ * bytes of key and value follow.
  *
  * Tags come last: their number and the length of their list, a link of the tag index for each tag,
  * and the list.
@@ -32,8 +32,8 @@ const NEXT = 8
 const PREVIOUS = 9
 
 /**
- * The words that `prefetch` reads. They exist even in the shortest entry, including the granule after
- * it. Every entry is followed by another granule.
+ * The words of a record that `prefetch` reads. They are within the segment even for the shortest
+ * entry, because another granule follows every entry.
  */
 const HEAD_WORD = 4
 const KEY_WORD = 9
@@ -49,12 +49,12 @@ const TEMPORARY_BIT = 16
 const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
 
-/** In the word `KEY`, above the length. */
+/** The writer id is in the upper half of the word `KEY`, above the length of the key. */
 const WRITER_SHIFT = 16
 
 export const TAG_LINK_WORDS = 3
 
-/** The destination for a stamp. */
+/** A mutable stamp that a function fills in. */
 export interface Stamped {
   ms: number
   counter: number
@@ -81,14 +81,18 @@ export class RecordLayout {
     return Math.ceil((fixed + entry.bytes) / GRANULE_BYTES)
   }
 
-  /** The largest block for an entry whose key and value have `bytes`. */
+  /**
+   * Returns the largest block size that an entry without tags needs, if its key and value have
+   * `bytes` together.
+   */
   mostGranulesFor(bytes: number): number {
     return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + bytes) / GRANULE_BYTES)
   }
 
   /**
-   * Writes an entry to a block of sufficient size, without its last access and neighbours. The
-   * bytes of the entry must not be in the block, except for a value at `valueStartFor`.
+   * Writes an entry to a block of sufficient size, except for its access mark and its links in the
+   * expiry wheel. The entry's bytes must not be inside the block, except for a value that is
+   * already at `valueStartFor`.
    */
   write(address: number, entry: Entry, writer: number): void {
     const arena = this.#arena
@@ -126,10 +130,10 @@ export class RecordLayout {
   }
 
   /**
-   * Overwrites an entry in place if only version, kind, value and the time of expiry differ: both
-   * expire or neither does, they have the same writer, and need a block of the same size, or the
-   * value is there already. Neither may have tags. Returns false, without any change, otherwise.
-   * `replaced` gets the old version.
+   * The fast path for replacing an entry in place. The old and the new entry must have the same
+   * writer, both or neither must expire, and neither may have tags or be a tombstone. The new one
+   * must need a block of the same size, or its value must be in place already. Otherwise returns
+   * false without any change. `replaced` gets the old stamp.
    */
   overwrite(address: number, entry: Entry, writer: number, replaced: Stamped): boolean {
     const arena = this.#arena
@@ -173,18 +177,24 @@ export class RecordLayout {
     return true
   }
 
-  /** Where `write` puts the value, in `bytesOf`. */
+  /** Returns the position in the block's segment at which `write` puts the value of `entry`. */
   valueStartFor(address: number, entry: Entry): number {
     const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
     return (address & this.#arena.mask) * GRANULE_BYTES + header + entry.keyEnd - entry.keyStart
   }
 
-  /** Whether the value of `entry` is the stored one itself, which was changed in place. */
+  /**
+   * Whether the value of `entry` is the very memory of the stored value, as after a change in
+   * place.
+   */
   hasValue(address: number, { value, valueStart }: Entry): boolean {
     return value === this.bytesOf(address) && valueStart === this.keyStart(address) + this.keyLength(address)
   }
 
-  /** Sets all fields of `into`, which refers to the block afterwards. */
+  /**
+   * Decodes a record into an entry, whose key, value and tags then refer to the memory of the
+   * block.
+   */
   readInto(address: number, into: Entry): void {
     const arena = this.#arena
     const words = arena.words[address >>> arena.shift] as Uint32Array
@@ -226,7 +236,7 @@ export class RecordLayout {
     return (this.#word(address, VALUE) & TAGGED_BIT) !== 0
   }
 
-  /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
+  /** Returns the position of the record's first tag link in `wordsOf`. The entry must have tags. */
   firstTagLink(address: number): number {
     return this.#afterValue(address) + 1
   }
@@ -240,9 +250,9 @@ export class RecordLayout {
   }
 
   /**
-   * Reads one word of the header and one of the key of each entry, to load them into the cache.
-   * Independent reads overlap in the processor, so this takes a tenth of the time that comparing
-   * the keys would wait. The entries are `addresses[from, to)`.
+   * Reads one word of the header and one of the key of each entry in `addresses[from, to)`, to load
+   * them into the CPU cache. Independent reads overlap in the processor, so this takes a tenth of
+   * the time that the key comparisons would otherwise wait for memory.
    */
   prefetch(addresses: Uint32Array, from: number, to: number): void {
     const { words: segments, shift, mask } = this.#arena
@@ -282,7 +292,7 @@ export class RecordLayout {
     return this.#word(address, MS_HIGH) >>> 16
   }
 
-  /** The position in `wordsOf`. */
+  /** Returns the position in `wordsOf` of the first word after the record's value. */
   #afterValue(address: number): number {
     const words = this.wordsOf(address)
     const at = (address & this.#arena.mask) << 1
@@ -296,7 +306,7 @@ export class RecordLayout {
     return this.#expiry(address)
   }
 
-  /** Tombstones do not expire. */
+  /** Whether an entry has reached its expiry. Always false for a tombstone. */
   isExpired(address: number, nowMs: number): boolean {
     const flags = this.#word(address, VALUE) & (TEMPORARY_BIT | TOMBSTONE_BIT)
     if (flags !== TEMPORARY_BIT) return false
@@ -313,7 +323,7 @@ export class RecordLayout {
     return (flags & TOMBSTONE_BIT) === 0 && !this.isExpired(address, nowMs)
   }
 
-  /** Compares the version of an entry with this one, like `compareVersions`. */
+  /** Compares the version of a stored entry with the given one, like `compareVersions`. */
   compareVersion(address: number, ms: number, counter: number, writer: string): number {
     const ours = this.msOf(address)
     if (ours !== ms) return ours - ms
@@ -323,7 +333,7 @@ export class RecordLayout {
     return name < writer ? -1 : name > writer ? 1 : 0
   }
 
-  /** The access value for the eviction policy. */
+  /** Returns the access mark of an entry: the time of its last access and its reuse count. */
   lastAccessOf(address: number): number {
     return this.#word(address, LAST_ACCESS)
   }
@@ -332,7 +342,10 @@ export class RecordLayout {
     this.#set(address, LAST_ACCESS, mark)
   }
 
-  /** The neighbours of a temporary entry in the expiry wheel. */
+  /**
+   * Returns the next entry in the same ring of the expiry wheel. Only tombstones and entries with
+   * an expiry have one.
+   */
   nextOf(address: number): number {
     return this.#word(address, NEXT)
   }
@@ -353,7 +366,7 @@ export class RecordLayout {
     return this.#arena.bytes[address >>> this.#arena.shift] as Buffer
   }
 
-  /** Start of the key in `bytesOf`. */
+  /** Returns the position of the key in the buffer that `bytesOf` returns. */
   keyStart(address: number): number {
     const header = this.isTemporary(address) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
     return (address & this.#arena.mask) * GRANULE_BYTES + header
@@ -399,7 +412,7 @@ export class RecordLayout {
     return compareBytes(bytes, from, from + ((words[at + KEY] as number) & 0xffff), key, start, end)
   }
 
-  /** Compares both keys from the last byte to the first. */
+  /** Compares the stored key with another one, from the last byte to the first. */
   compareReversedKey(address: number, key: Bytes, start: number, end: number): number {
     const arena = this.#arena
     const words = arena.words[address >>> arena.shift] as Uint32Array
@@ -436,7 +449,10 @@ function wordAfter(byte: number): number {
   return (byte + 3) >>> 2
 }
 
-/** Whether the entry is removed after some time. */
+/**
+ * Whether the entry is a tombstone or has an expiry. Its record is then linked into an expiry
+ * wheel.
+ */
 function isTemporary(entry: Entry): boolean {
   return entry.tombstone || entry.expiresAtMs !== NEVER
 }

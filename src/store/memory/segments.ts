@@ -1,10 +1,11 @@
 /**
  * Segments: the memory of the arena outside the JavaScript heap, allocated and released as needed.
  *
- * An address has 32 bits: the number of a segment and a granule of 8 bytes in it. Words and bytes are
- * at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset `address & mask`.
- * Shared segments have many blocks and the same length, unless the limit left less or their free
- * end was cut off. A segment with a single block is as long as the block, in whole pages.
+ * An address has 32 bits: the number of a segment and a granule of 8 bytes in it. Words and bytes
+ * are at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset
+ * `address & mask`. Shared segments have many blocks and the same length, unless the limit left
+ * less or their free end was cut off. A segment with a single block is as long as the block, in
+ * whole pages.
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -14,26 +15,29 @@ export const GRANULE_BYTES = 8
 export const PAGE_GRANULES: number = 4096 / GRANULE_BYTES
 const NO_WORDS = new Uint32Array(0)
 /**
- * The segment for a block that is on its way to another place. It is outside the limit, and the
- * system provides its pages only when they are written.
+ * The number of the segment that holds a block temporarily while it is moved. This segment does not
+ * count against the limit, and the operating system provides its pages only when they are written.
  */
 const SCRATCH = 0
 
 export class Segments {
-  /** By segment. Empty for unused numbers. */
+  /** The memory of each segment, as 32-bit words and as bytes. Empty for unused segment numbers. */
   readonly words: Uint32Array[] = [NO_WORDS]
   readonly bytes: Buffer[] = [NO_BYTES]
   readonly shift: number
   readonly mask: number
-  /** Of a whole shared segment. */
+  /** The length of a full-size shared segment. */
   readonly segmentGranules: number
-  /** May be lowered below `takenGranules`. Then no segment is added until enough are released. */
+  /**
+   * The memory limit. If it is lowered below `takenGranules`, no segment is added until enough are
+   * released.
+   */
   limitGranules: number
-  /** By number: whether the segment has a single block. */
+  /** For each segment, whether it belongs to a single block. */
   readonly #own: boolean[] = [true]
   readonly #buffers = new Set<ArrayBufferLike>()
   readonly #unused: number[] = []
-  /** Total length. Above the limit only after the limit was lowered. */
+  /** The total length of all segments. It exceeds the limit only after the limit was lowered. */
   takenGranules = 0
 
   /** `segmentBytes` is a power of two from 1 KiB to 16 MiB. */
@@ -54,7 +58,10 @@ export class Segments {
     return (address & this.mask) << 1
   }
 
-  /** The number of a new segment, or -1 if the limit or the range of addresses is exceeded. */
+  /**
+   * Adds a segment and returns its number, or -1 if the limit or the range of addresses would be
+   * exceeded.
+   */
   protected addSegment(granules: number, own: boolean): number {
     if (this.takenGranules + granules > this.limitGranules) return -1
     const segment = this.#unused.pop() ?? this.words.length
@@ -68,7 +75,7 @@ export class Segments {
     return segment
   }
 
-  /** Keeps the first `granules` of a segment, in a new buffer. */
+  /** Replaces a segment by a new, shorter buffer with a copy of its first `granules`. */
   protected shortenSegment(segment: number, granules: number): void {
     const words = this.words[segment] as Uint32Array
     this.takenGranules -= (words.length >>> 1) - granules
@@ -84,8 +91,9 @@ export class Segments {
   }
 
   /**
-   * Continues the segment of a single block in `buffer`, which must be at least as long. Only the
-   * first word of the block is copied. It may be the buffer of a segment that was just released.
+   * Makes `buffer` the memory of a block that has a segment of its own, and copies only the block's
+   * header word. `buffer` must be at least as long as the segment. It may belong to a segment that
+   * was just released.
    */
   adopt(address: number, buffer: ArrayBufferLike): void {
     const words = this.wordsOf(address)
@@ -127,7 +135,7 @@ export class Segments {
     return this.words[segment] !== NO_WORDS && this.#own[segment] !== true
   }
 
-  /** Whether bytes are in one of the segments. */
+  /** Whether a buffer is a view of one of the segments. */
   owns(bytes: Buffer): boolean {
     return this.#buffers.has(bytes.buffer)
   }

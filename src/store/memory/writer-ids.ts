@@ -11,11 +11,17 @@ export class WriterIds {
   readonly #names: string[] = []
   readonly #uses: number[] = []
   readonly #unused: number[] = []
-  /** The last result, which is usually the next one too. */
+  /**
+   * The name and number from the last `acquire`, cached because consecutive writes usually have the
+   * same writer.
+   */
   #lastName: string | null = null
   #lastNumber = 0
 
-  /** Counts one use of a writer. Returns -1 if all numbers are in use. */
+  /**
+   * Returns the number of a writer and increments its reference count. Returns -1 if all numbers
+   * are in use.
+   */
   acquire(name: string): number {
     if (name === this.#lastName) {
       this.#uses[this.#lastNumber] = (this.#uses[this.#lastNumber] as number) + 1
@@ -35,7 +41,7 @@ export class WriterIds {
     return number
   }
 
-  /** Reverts `acquire`. */
+  /** Decrements the reference count of a writer, and frees its number at 0. */
   release(number: number): void {
     const uses = (this.#uses[number] as number) - 1
     assert(uses >= 0, 'a writer is given back that was not taken')
@@ -46,7 +52,7 @@ export class WriterIds {
     this.#unused.push(number)
   }
 
-  /** -1 for a writer without entries. */
+  /** Returns the number of a writer, or -1 if it has no entries. */
   idFor(name: string): number {
     return name === this.#lastName ? this.#lastNumber : (this.#numbers.get(name) ?? -1)
   }
