@@ -3,8 +3,8 @@
  *
  * Commands run at the primary of their key and again, with the same arguments, at replicas that
  * have a copy of the same version. So a command depends on nothing but its arguments and the
- * collection. One that chooses items at random gets random numbers as arguments, and sets `effect`
- * to a command that names the chosen items. So does a command that uses the time.
+ * collection. A command that chooses items at random gets random numbers as arguments, and sets
+ * `effect` to a command that names the chosen items. So does a command that uses the time.
  */
 
 import { ByteWriter } from '../lib/bytes.ts'
@@ -20,14 +20,19 @@ import { StringReader, writeNull, writeString } from './item-encoding.ts'
  */
 export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
-/** Limit for the reply to a pop. It must fit into a message between elements, and reach a client. */
+/**
+ * The limit for the reply to a pop. The reply must fit into a message between members and reach the
+ * client, or the popped items are lost.
+ */
 const MAX_POPPED_BYTES = 60 * 1024 * 1024
-/** The most by which a string is longer in a reply than in the results. */
+/**
+ * The most bytes that RESP framing adds to a string, compared with its encoding in `Call.results`.
+ */
 export const STRING_FRAME_BYTES = 7
 
 export interface CollectionCommand {
   readonly kind: CollectionKind
-  /** What observers are told of a change: see `model/key-event.ts`. `null` for a read. */
+  /** The key event for a change by this command (`model/key-event.ts`). `null` for a read. */
   readonly event: EventCode | null
   /**
    * Runs the command on `call.collection`, which is empty if there is no key. Must not change
@@ -37,30 +42,36 @@ export interface CollectionCommand {
   readonly run: (call: Call) => ErrorCode | null
 }
 
-/** One object for all commands. */
+/**
+ * The arguments, collection and results of the command that is executing. One object is reused for
+ * all commands.
+ */
 export class Call {
   readonly collection: Collection = new Collection()
   readonly args: StringReader = new StringReader()
   /** The cluster time at the primary, in ms since 1970. */
   nowMs = 0
-  /** The returned strings. See `strings.ts`. */
+  /** The strings that the command returns, encoded as in `item-encoding.ts`. */
   readonly results: ByteWriter = ByteWriter.scratch()
-  /** The returned number: for example, of added items. */
+  /** The integer that the command returns, such as the number of added items. */
   count = 0
   /** Whether the collection has changed. */
   changed = false
-  /** The event of the command. */
+  /** The key event to report. A command may replace its default event here. */
   event: EventCode = EventCode.PlainSet
-  /** The command that replicas execute instead, or `null`. */
+  /** A deterministic command that replicas execute instead of this one, or `null`. */
   effect: Buffer | null = null
-  /** The primary has executed the command, so no client gets the results. */
+  /**
+   * True while a command that the primary has executed is replayed. No client gets the results
+   * then.
+   */
   protected isRepeated = false
-  /** Whether a reply of this size has room. */
+  /** Whether the client's connection has memory for a reply of this size. */
   mayReturn: (bytes: number) => boolean = () => true
-  /** For new items. */
+  /** A scratch buffer in which commands encode new items. */
   readonly item: ByteWriter = ByteWriter.scratch()
 
-  /** Returns a string. */
+  /** Appends a string to the results. */
   add(bytes: Buffer, start: number, end: number): void {
     writeString(this.results, bytes, start, end)
   }
@@ -70,8 +81,9 @@ export class Call {
   }
 
   /**
-   * Whether the results, with `frameBytes` more, are too long for a reply. A pop asks before it
-   * removes its items: millions of short ones are several times as long there.
+   * Whether the results plus `frameBytes` of RESP framing are too long for a reply. A pop checks
+   * this before it removes its items, because framing makes millions of short items several times
+   * as long.
    */
   isTooLongToPop(frameBytes: number): boolean {
     const bytes = this.results.length + frameBytes

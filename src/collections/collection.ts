@@ -12,7 +12,7 @@
  *     u8 kind with the highest bit set | 3 unused bytes | u32 used | u32 content |
  *     2 x (u32 leaves | u32 items), for `items` and `scores` | free lists
  *
- * This file decides about the size of the value. A new collection has no unused bytes. A command
+ * This file decides how large the value is. A new collection has no unused bytes. A command
  * announces what it adds, and runs in the memory of the store if that fits. Else it runs in a copy
  * that has room to grow. A command that leaves too much unused ends with a smaller copy. So each
  * byte that is added or removed costs O(1), whatever the size of the collection.
@@ -31,27 +31,28 @@ import { Sequence } from './sequence.ts'
 /** The largest collection. It must fit into one message between elements, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 /**
- * No command makes the items and the directory larger than this. Without some unused bytes, each
- * change of a full collection would move all of its leaves.
+ * The limit for the items and the directory of a collection together. It leaves some bytes unused,
+ * because otherwise each change of a full collection would move all of its leaves.
  */
 const FULL_BYTES = MAX_COLLECTION_BYTES - 512 * 1024
 /** Up to this size, a collection is small: it has no directory, and each change copies it. */
 const SMALL_BYTES = 1024
 /**
- * With items of at least this average size, which are few to search, a collection stays small for
- * longer. A sorted set does so for as long as in Redis, because its index is expensive.
+ * If the items average at least `itemBytes`, a linear search has few to pass, so the collection
+ * keeps its small format up to `smallBytes`. A sorted set keeps it about as long as in Redis,
+ * because its index is expensive.
  */
 const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 1024 } as const
 
 /**
- * The size of a value as a multiple of what it needs (`#neededFor`). It grows below `least` and
- * shrinks above `most`. Higher: more memory. Closer together: more copies. Lower `least`: the
- * leaves are moved together more often.
+ * The size of a collection's value as a multiple of what it needs (`#neededFor`). Below `least`, it
+ * is enlarged to `grown`. Above `most`, it is reduced to `shrunk`. Higher: more memory. Closer
+ * together: more copies. Lower `least`: the leaves are compacted more often.
  */
 const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
 /**
- * Items that are placed by hash or score arrive in all leaves, so the leaves need unused bytes:
- * this many for each item, up to a part of the whole. Lower: leaves are moved more often.
+ * Items that are placed by hash or score arrive in all leaves, so each leaf needs unused bytes:
+ * `itemBytes` for each item, up to `share` of the collection. Lower: leaves are moved more often.
  */
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
@@ -63,10 +64,16 @@ const CONTENT_AT = 8
 const ITEM_COUNTS_AT = 12
 const SCORE_COUNTS_AT = 20
 
-/** Larger buffers are not kept. */
+/**
+ * The size of the reused buffer for changed collections. A larger collection gets a new buffer for
+ * each copy.
+ */
 const MAX_KEPT_BYTES = 64 * 1024
 
-/** Thrown by `Collection.edit`, before any change. One object, because a stack trace is slow. */
+/**
+ * Thrown by `Collection.edit`, before any change, if the collection may not grow. The instances are
+ * reused, because capturing a stack trace is slow.
+ */
 export class NoRoomError extends Error {
   static readonly IN_STORE: NoRoomError = new NoRoomError('OUT_OF_MEMORY')
   static readonly IN_COLLECTION: NoRoomError = new NoRoomError('COLLECTION_TOO_LARGE')
@@ -83,14 +90,14 @@ export class Collection extends Leaves {
   mayGrow: (moreBytes: number, bytes: number) => boolean = () => true
   kind: CollectionKind = ValueKind.List
   isLarge = false
-  /** Number of items of a small collection. Its size is `used`. */
+  /** The number of items of a small collection. Its size in bytes is `used`. */
   smallItems = 0
-  /** The index of a large sorted set. See `score-index.ts`. */
+  /** The index from element to score of a large sorted set. See `score-index.ts`. */
   readonly scores: Sequence = new Sequence(this, null)
   /** All items, in their order. */
   readonly items: Sequence = new Sequence(this, this.scores)
   #memory: Buffer | null = null
-  /** `content` before the command, or 0 if the collection was small. */
+  /** The size of all items before the current command, or 0 if the collection was small. */
   #formerContent = 0
   #isCopied = false
   #isEdited = false
@@ -101,7 +108,10 @@ export class Collection extends Leaves {
     this.scores.hasValues = true
   }
 
-  /** Reads the collection in `value[start, end)`, which stays valid until the store changes. */
+  /**
+   * Opens the collection in `value[start, end)` without a copy. A stored value stays valid until
+   * the store changes.
+   */
   open(value: Buffer, start: number, end: number): this {
     this.buffer = value
     this.start = start
@@ -140,8 +150,8 @@ export class Collection extends Leaves {
   }
 
   /**
-   * About the bytes that the next copy will add, if the last command has added some, and a third of
-   * the room to grow is gone. Else 0.
+   * The approximate number of bytes by which the value will soon be enlarged. 0 unless the last
+   * command has added items and a third of the spare room is used up.
    */
   get growthBytes(): number {
     if (!this.isLarge || this.#isCopied || this.content <= this.#formerContent) return 0
@@ -150,12 +160,15 @@ export class Collection extends Leaves {
     return Math.min(Math.ceil((bytes * SIZE.grown) / SIZE.least), MAX_COLLECTION_BYTES) - bytes
   }
 
-  /** Whether the value is large, and in a buffer that nothing else uses. */
+  /**
+   * Whether the value is a fresh copy of at least `OWN_BUFFER_BYTES`, whose buffer the store can
+   * take over.
+   */
   get hasOwnBuffer(): boolean {
     return this.#isCopied && this.end - this.start >= OWN_BUFFER_BYTES
   }
 
-  /** Memory for changes. */
+  /** The reused buffer in which small values are changed. */
   get #copy(): Buffer {
     this.#memory ??= Buffer.allocUnsafeSlow(MAX_KEPT_BYTES)
     return this.#memory
@@ -166,8 +179,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Whether `edit` with these numbers would leave the value as large as it is, or small. A command
-   * can ask with an estimate, and count exactly only if the answer is no.
+   * Whether `items` more items of together `bytes` fit without enlarging the value or leaving the
+   * small format. A command can ask with an upper bound, and count exactly only if the answer is
+   * no.
    */
   hasRoom(items: number, bytes: number): boolean {
     if (items === 0) return true
@@ -180,11 +194,11 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Must be called before the first change of a command. `items` is at least the number of leaves
-   * that it may divide: one for each item that it adds, moves or makes longer. `bytes` is the most
-   * by which the items are ever larger than now, and is negative if the command first removes more
-   * than it adds. Cursors stay valid unless a small collection becomes large. Further calls have no
-   * effect. Throws `NoRoomError`, which costs O(1).
+   * Makes room for a command's changes, and must be called before the first one. `items` is at
+   * least the number of leaves that the command may split: one for each item that it adds, moves or
+   * makes longer. `bytes` is the most by which the items are ever larger than now, and is negative
+   * if the command first removes more than it adds. Cursors stay valid unless a small collection
+   * becomes large. Further calls have no effect. Throws `NoRoomError`, which costs O(1).
    *
    * A collection that has changed in place must not grow before the next command: if the store then
    * refused the copy, it would keep half of the changes. It never refuses a smaller value.
@@ -198,9 +212,13 @@ export class Collection extends Leaves {
     } else if (!this.hasRoom(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
   }
 
-  /** Ends the changes. The value is `buffer[start, end)` afterwards. */
+  /**
+   * Completes the changes of a command: adjusts the size and writes the header. The value is
+   * `buffer[start, end)` afterwards.
+   */
   finish(): void {
-    // At half of the limit, so that a collection does not change its form back and forth.
+    // Return to the small format only at half of its limit, so that a collection does not switch
+    // back and forth.
     if (this.isLarge && this.#isSmall(2 * this.length, 2 * this.content)) this.#makeSmall()
     if (!this.isLarge) {
       this.buffer[this.start] = this.kind
@@ -252,8 +270,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Unused bytes never exceed the limit: it would then depend on the sizes at which a collection
-   * was copied, and an import could not rebuild it.
+   * Returns the size of a value with spare room by `factor`, capped at the limit for collections.
+   * Without the cap, whether items fit would depend on the collection's history, and an import
+   * could fail to rebuild it.
    */
   #sizeFor(packedBytes: number, factor: number): number {
     return Math.max(packedBytes, Math.min(Math.ceil(factor * this.#neededFor(packedBytes)), MAX_COLLECTION_BYTES))
@@ -263,12 +282,15 @@ export class Collection extends Leaves {
     return this.kind === ValueKind.SortedSet ? bytes + indexBytesFor(items, bytes) : bytes
   }
 
-  /** The most by which the directory grows. */
+  /** Returns the most bytes by which the directory of leaves grows for `items` new items. */
   #entryBytesFor(items: number): number {
     return (this.kind === ValueKind.SortedSet ? 2 : 1) * items * ENTRY_BYTES
   }
 
-  /** Copies a large collection for a command that adds `growth` bytes, unless it is refused. */
+  /**
+   * Copies a large collection into a value with room for `growth` more bytes. Throws `NoRoomError`
+   * if the collection or the store would be too full.
+   */
   #grow(items: number, growth: number): void {
     const packed = this.packedBytes + growth
     if (growth > 0 && packed > FULL_BYTES) throw NoRoomError.IN_COLLECTION
@@ -279,7 +301,10 @@ export class Collection extends Leaves {
     this.#moveToCopy(this.#zeros(bytes), bytes)
   }
 
-  /** A buffer for a value. A large one is tight, so that the store can keep it. */
+  /**
+   * Returns a zeroed buffer for a value of `bytes`. From `OWN_BUFFER_BYTES` on, it has room for a
+   * record header and key, so that the store can take it over.
+   */
   #zeros(bytes: number): Buffer {
     if (bytes <= MAX_KEPT_BYTES) return this.#copy.fill(0, 0, bytes)
     return Buffer.alloc(bytes < OWN_BUFFER_BYTES ? bytes : bytes + RECORD_ROOM_BYTES)
@@ -301,7 +326,10 @@ export class Collection extends Leaves {
     this.scores.relocate(-start)
   }
 
-  /** Shortens a copy to `bytes`, if it is longer. */
+  /**
+   * Shortens the value to `bytes`, if it is longer. The value must be a copy, and not the stored
+   * one.
+   */
   #truncate(bytes: number): void {
     const excess = this.end - bytes
     if (excess <= 0) return
@@ -310,7 +338,7 @@ export class Collection extends Leaves {
     this.end = bytes
   }
 
-  /** Begins a large value of `bytes` without leaves. */
+  /** Starts a new value of `bytes` in the large format, without any leaves. */
   #clear(bytes: number): void {
     this.#use(this.#zeros(bytes), bytes)
     this.isLarge = true
@@ -330,14 +358,17 @@ export class Collection extends Leaves {
     this.items.appendAll(former.items)
   }
 
-  /** Makes a small collection a large one, with room for what `edit` was told. */
+  /**
+   * Converts a small collection to the large format, with room for `items` more items of together
+   * `bytes`.
+   */
   #enlarge(items: number, bytes: number): void {
     const small = Buffer.from(this.buffer.subarray(this.smallStart, this.start + this.used))
     const { smallItems } = this
     const isSorted = this.kind === ValueKind.SortedSet
     const added = items + (isSorted ? smallItems : 0)
     const content = this.#withIndex(added, small.length + bytes)
-    // `finish` removes the unused bytes, so the command may have many.
+    // Allocate generously, because `finish` removes the unused bytes after the command.
     this.#clear(HEADER_BYTES + content + Math.max(content >>> 1, this.#entryBytesFor(added + 1)))
     if (isSorted) this.scores.appendLeaf(NO_BYTES, 0, 0, 0, 0)
     this.items.appendLeaf(small, 0, small.length, smallItems, 0)

@@ -12,17 +12,17 @@ import type { Sequence } from './sequence.ts'
 export type Aggregate = (one: number, other: number) => number
 
 export interface ScoredElement {
-  /** One character for each byte. */
+  /** The bytes of the element, as a latin1 string. */
   readonly element: string
   readonly score: number
 }
 
-/** An empty set. */
+/** The encoding of an empty set, which stands in for a missing key. */
 const NO_ELEMENTS = Buffer.of(ValueKind.Set, 0, 0)
 
-/** The elements of an entry, as long as it is unchanged. */
+/** Reads the elements of a stored set or sorted set. Valid while the entry is unchanged. */
 export class ElementSource {
-  /** Scores are multiplied by this. */
+  /** The factor by which the scores of this source are multiplied (the option WEIGHTS). */
   weight = 1
   readonly #collection = new Collection()
 
@@ -44,7 +44,7 @@ export class ElementSource {
       if (!visitor(buffer, items.keyStart, items.keyEnd, this.#scoreAt(items))) return
   }
 
-  /** Returns `null` for a missing element. */
+  /** Returns the weighted score of an element, or `null` if this source does not have it. */
   scoreOf(element: Buffer, start: number, end: number): number | null {
     const collection = this.#collection
     const { items, scores } = collection
@@ -62,7 +62,10 @@ function bySize(sources: readonly ElementSource[]): ElementSource[] {
   return [...sources].sort((a, b) => a.length - b.length)
 }
 
-/** O(N log N) with the number of all elements. */
+/**
+ * Returns the elements of all sources in sorted set order. O(N log N) with the number of all
+ * elements.
+ */
 export function unionOf(sources: readonly ElementSource[], aggregate: Aggregate): ScoredElement[] {
   const scores = new Map<string, number>()
   for (const source of bySize(sources))
@@ -76,8 +79,8 @@ export function unionOf(sources: readonly ElementSource[], aggregate: Aggregate)
 }
 
 /**
- * Returns at most `limit` elements. O(N K + M log M) with the size of the smallest source, the
- * number of sources, and the number of results.
+ * Returns up to `limit` elements that all sources have. O(N K + M log M) with the size of the
+ * smallest source, the number of sources, and the number of results.
  */
 export function intersectionOf(
   sources: readonly ElementSource[],
@@ -109,7 +112,7 @@ export function differenceOf([first, ...others]: readonly ElementSource[]): Scor
   return sorted(found)
 }
 
-/** In the order of a sorted set. */
+/** Sorts elements in place, by score and then by their bytes. */
 function sorted(elements: ScoredElement[]): ScoredElement[] {
   return elements.sort((a, b) => (a.score === b.score ? (a.element < b.element ? -1 : 1) : a.score < b.score ? -1 : 1))
 }

@@ -1,4 +1,7 @@
-/** Commands on hashes. Items are fields with their values. */
+/**
+ * Commands on hashes. An item is a field with its value. `count` is the integer that the command
+ * returns.
+ */
 
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
 import { addFloat, addInteger } from '../model/arithmetic.ts'
@@ -11,19 +14,22 @@ import { writeString } from './item-encoding.ts'
 import { allItems, countItems, editForItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const HashCommand = codes('HashCommand', {
-  /** Sets fields: n x (field, value). `count`: new fields. */
+  /** Sets fields. Arguments: n x (field, value). `count` is the number of new fields. */
   Set: 1,
-  /** Sets a field that does not exist: field, value. `count`: 1 if it was set. */
+  /** Sets a field if it does not exist. Arguments: field, value. `count` is 1 if it was set. */
   SetNew: 2,
   /** Returns the values of fields, null for missing ones. */
   Get: 3,
-  /** Deletes fields. `count`: deleted fields. */
+  /** Deletes fields. `count` is the number of deleted fields. */
   Delete: 4,
-  /** `count`: number of fields. */
+  /** Returns the number of fields in `count`. */
   Length: 5,
   /** Returns all fields and values. */
   All: 6,
-  /** Adds an integer to a field, or a fraction: field, amount. Returns the sum. */
+  /**
+   * Adds an integer or a fraction to the value of a field, and returns the sum. Arguments: field,
+   * amount.
+   */
   Increment: 7,
   IncrementFloat: 8,
   /** Returns a page of items, with the arguments of `scanItems`. */
@@ -75,7 +81,10 @@ function getFields(call: Call): ErrorCode | null {
 const stored = new Entry()
 const amount = new Entry()
 
-/** Adds the argument after the field to its value, with the sums of INCR or INCRBYFLOAT. */
+/**
+ * Builds HINCRBY or HINCRBYFLOAT from the function `sum`. `invalid` is the error for a stored value
+ * that is no such number.
+ */
 function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionCommand['run'] {
   return (call) => {
     const { args, collection, results } = call

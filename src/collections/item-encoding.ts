@@ -17,8 +17,8 @@ const MINUS = 0x2d
 const ZERO = 0x30
 
 /**
- * The methods of Buffer for numbers check their arguments, which took a tenth of the time of a
- * command on a large collection.
+ * Reads a little-endian 32-bit integer. `Buffer.readUInt32LE` checks its arguments, which took a
+ * tenth of the time of a command on a large collection.
  */
 export function uint32At(buffer: Buffer, at: number): number {
   return (
@@ -37,7 +37,7 @@ export function putUint32(buffer: Buffer, at: number, value: number): void {
   buffer[at + 3] = value >>> 24
 }
 
-/** Size of a string of `length` bytes in this form. */
+/** Returns the encoded size of a string of `length` bytes, including its length prefix. */
 export function stringBytes(length: number): number {
   return length + (length < NULL_MARK ? 1 : LONG_HEADER_BYTES)
 }
@@ -86,7 +86,7 @@ export function writeNull(writer: ByteWriter): void {
 const double = new Float64Array(1)
 const doubleWords = new Uint32Array(double.buffer)
 
-/** The number of the string at `at`, which `writeDouble` has written. */
+/** Reads the number in the 8-byte string at `at`, as written by `writeDouble`. */
 export function doubleAt(buffer: Buffer, at: number): number {
   doubleWords[0] = uint32At(buffer, at + 1)
   doubleWords[1] = uint32At(buffer, at + 5)
@@ -96,9 +96,9 @@ export function doubleAt(buffer: Buffer, at: number): number {
 /** Reads a list of strings one by one. Throws `MalformedError` if the last one is incomplete. */
 export class StringReader {
   buffer: Buffer = NO_BYTES
-  /** The present string, including its length. */
+  /** The start of the current string, including its length prefix. */
   at = 0
-  /** Its content. */
+  /** The content of the current string is `buffer[start, end)`. */
   start = 0
   end = 0
   isNull = false
@@ -158,14 +158,14 @@ export class StringReader {
     return Array.from({ length: this.count() }, () => this.bytes())
   }
 
-  /** Moves to the next string, which has 8 bytes. */
+  /** Reads the next string as an 8-byte double. */
   double(): number {
     this.next()
     if (this.end - this.start !== DOUBLE_BYTES) throw new MalformedError('expected a double')
     return this.buffer.readDoubleLE(this.start)
   }
 
-  /** Moves to the next string, which is a decimal integer. The result is rounded above 2^53. */
+  /** Reads the next string as a decimal integer. The result is rounded above 2^53. */
   integer(): number {
     const { buffer, start, end } = this.next()
     const isNegative = buffer[start] === MINUS

@@ -10,13 +10,16 @@ import { stringEnd } from './item-encoding.ts'
 import { scanElements } from './score-index.ts'
 import type { Sequence } from './sequence.ts'
 
-/** Which parts of an item a command returns. Elements of sets are keys, and scores are values. */
+/**
+ * The parts of an item that a command returns. In sets and sorted sets, the element is the key, and
+ * a score is the value.
+ */
 export const ItemPart = flags('ItemPart', {
   Keys: 1,
   Values: 2,
 })
 
-/** `count`: number of items. */
+/** Returns the number of items in `count`. */
 export function countItems(call: Call): null {
   call.count = call.collection.length
   return null
@@ -36,7 +39,8 @@ export function editForItems({ args, collection }: Call): void {
   const count = args.count() >>> (items.hasValues ? 1 : 0)
   let bytes = args.remainingBytes
   if (collection.length > 0 && !collection.hasRoom(count, bytes)) {
-    // Items that replace others may still fit.
+    // Items that replace existing ones need less room, so subtract those before the value is
+    // enlarged.
     while (args.hasMore) {
       const { at, start, end } = args.next()
       if (items.hasValues) args.next()
@@ -47,7 +51,10 @@ export function editForItems({ args, collection }: Call): void {
   collection.edit(bytes > 0 ? count : 0, bytes)
 }
 
-/** Removes the items with these keys. `count`: removed items. Not for sorted sets. */
+/**
+ * Removes the items whose keys are the arguments, and returns their number in `count`. Not for
+ * sorted sets.
+ */
 export function removeItems(call: Call): null {
   const { args, collection } = call
   const { items } = collection
@@ -63,8 +70,8 @@ export function removeItems(call: Call): null {
 }
 
 /**
- * Returns some items: parts, cursor, number of items, and optionally a pattern for the keys.
- * `count`: the next cursor, 0 at the end. See `Sequence.scan`.
+ * Returns one page of a scan. Arguments: `ItemPart` flags, cursor, number of items, and optionally
+ * a pattern for the keys. `count` is the next cursor, or 0 at the end. See `Sequence.scan`.
  */
 export function scanItems(call: Call): null {
   const { args, collection, results } = call
@@ -89,8 +96,8 @@ export function scanItems(call: Call): null {
 }
 
 /**
- * Returns items chosen at random: parts, a random number of 32 bits, number of items. A negative
- * number of items allows repetitions.
+ * Returns random items. Arguments: `ItemPart` flags, a 32-bit random seed, and the number of items.
+ * A negative number allows repetitions.
  */
 export function randomItems({ args, collection, results }: Call): ErrorCode | null {
   const { buffer, items, length } = collection
@@ -119,7 +126,10 @@ export function randomItems({ args, collection, results }: Call): ErrorCode | nu
   return null
 }
 
-/** Returns `count` different integers below `end`. Algorithm of R. W. Floyd. */
+/**
+ * Returns `count` different random integers below `end`, with the sampling algorithm of R. W.
+ * Floyd.
+ */
 function distinct(random: SeededRandom, end: number, count: number): number[] {
   const chosen = new Set<number>()
   for (let i = end - count; i < end; i++) {

@@ -5,9 +5,9 @@
  *
  * Each leaf has a block, and an entry in the directory, which grows from the end of the value
  * towards the blocks. A leaf that outgrows its block moves to a free block of the right size, or
- * into the gap. If the gap is too short, the blocks are moved together in place. So a change
- * succeeds whenever the header, the items and the directory fit into the value. `collection.ts`
- * makes sure of that beforehand.
+ * into the gap. If the gap is too short, the blocks are compacted in place. So a change succeeds
+ * whenever the header, the items and the directory fit into the value. `collection.ts` makes sure
+ * of that beforehand.
  *
  * The header ends with the position of the first free block of each size class, and each free block
  * begins with the position of the next one. Without these lists, inserts at random places would
@@ -18,7 +18,10 @@ import { NO_BYTES } from '../lib/bytes.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import type { UndoLog } from './undo-log.ts'
 
-/** The usual limit of a leaf. A change moves half of this, and a scan steps over the items. */
+/**
+ * A leaf is split when it would exceed this size. An average change moves half a leaf, and a lookup
+ * steps through its items.
+ */
 export const LEAF_BYTES = 1024
 /** The size classes of blocks are multiples of this, up to `LEAF_BYTES`. */
 const CLASS_BYTES = 64
@@ -26,7 +29,7 @@ const CLASS_BYTES = 64
 const FREE_LISTS_AT = 28
 export const HEADER_BYTES: number = FREE_LISTS_AT + (4 * LEAF_BYTES) / CLASS_BYTES
 
-/** The size of a leaf in the directory, and its fields: 32 bits each. */
+/** The size of a leaf's entry in the directory, and the offsets of its 32-bit fields. */
 export const ENTRY_BYTES = 20
 export const AT = 0
 export const LENGTH = 4
@@ -34,25 +37,28 @@ export const CAPACITY = 8
 export const ITEMS = 12
 export const HASH = 16
 
-/** Above the number of leaves of any collection. */
+/** An upper bound for the number of leaves in a collection. */
 const MAX_LEAVES = 2 ** 24
 
-/** For sorting: the position of a block times `MAX_LEAVES`, plus the number of its leaf. */
+/**
+ * A scratch array for sorting leaves by position. Each number is the position of a block times
+ * `MAX_LEAVES`, plus the index of its leaf.
+ */
 let blockOrder = new Float64Array(0)
 
-/** The bytes that are missing to the next size class. */
+/** Returns the padding that rounds `bytes` up to the next size class. */
 export function restOfClass(bytes: number): number {
   return -bytes & (CLASS_BYTES - 1)
 }
 
 export class Leaves {
-  /** Gets the bytes of a large collection before they change. */
+  /** During speculative execution, saves the bytes of a large collection before they change. */
   undoLog: UndoLog | null = null
   /** The value is `buffer[start, end)`. */
   buffer: Buffer = NO_BYTES
   start = 0
   end = 0
-  /** The end of the last block, from the start of the value. */
+  /** The end of the last block, relative to the start of the value. */
   used = 0
   /** Size of all items. */
   content = 0
@@ -64,19 +70,19 @@ export class Leaves {
     return HEADER_BYTES + this.content + this.leaves * ENTRY_BYTES
   }
 
-  /** The end of the gap, from the start of the value. */
+  /** The start of the directory, relative to the start of the value. */
   get directoryAt(): number {
     return this.end - this.start - this.leaves * ENTRY_BYTES
   }
 
-  /** The position of an entry in `buffer`. */
+  /** Returns the position of a leaf's directory entry in `buffer`. */
   entryAt(leaf: number): number {
     return this.end - (leaf + 1) * ENTRY_BYTES
   }
 
   /**
-   * Divides a leaf and its block after `bytes` and `items`. The second part becomes the next leaf,
-   * with `hash`. Other blocks may move. O(leaves).
+   * Splits a leaf and its block after the first `items` items, which have `bytes`. The second part
+   * becomes the next leaf, with `hash` as its lowest hash. Other blocks may move. O(leaves).
    */
   split(leaf: number, bytes: number, items: number, hash: number): void {
     if (this.used + ENTRY_BYTES > this.directoryAt) this.compact(ENTRY_BYTES)
@@ -113,8 +119,8 @@ export class Leaves {
   }
 
   /**
-   * Gives a leaf room for `bytes` more, and for `extraBytes` if the gap has them. Other blocks may
-   * move.
+   * Gives a leaf room for `bytes` more, and for `extraBytes` beyond that if the value has them to
+   * spare. Other blocks may move.
    */
   grow(leaf: number, bytes: number, extraBytes: number): void {
     const { buffer, start } = this
@@ -144,9 +150,8 @@ export class Leaves {
   }
 
   /**
-   * Moves the blocks together, so that the gap has `gapBytes` and at least half of the other unused
-   * bytes. With the other half, blocks stay in their size classes.
-   * O(size of the value).
+   * Compacts the blocks, so that the gap before the directory gets `gapBytes` and at least half of
+   * the other unused bytes. The other half pads blocks to their size classes. O(size of the value).
    */
   compact(gapBytes: number): void {
     const { buffer, start, leaves } = this
@@ -159,7 +164,8 @@ export class Leaves {
     for (let leaf = 0; leaf < leaves; leaf++)
       blockOrder[leaf] = uint32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
     blockOrder.subarray(0, leaves).sort()
-    // Adjacent blocks are moved as one extent, which ends at `extentEnd` and will end at `to`.
+    // Adjacent blocks are moved together as one extent, which now ends at `extentEnd` and will end
+    // at `to`.
     let to = HEADER_BYTES
     let extentStart = to
     let extentEnd = to
@@ -183,7 +189,10 @@ export class Leaves {
     this.used = to
   }
 
-  /** `compact`, after which a leaf has the last block, so that it can grow into the gap. */
+  /**
+   * Compacts the value and moves the block of one leaf to the end, so that this leaf can grow into
+   * the gap.
+   */
   #makeLast(entry: number, gapBytes: number): void {
     const { buffer, start } = this
     const at = start + uint32At(buffer, entry + AT)
@@ -196,7 +205,7 @@ export class Leaves {
     this.used += items.copy(buffer, start + this.used)
   }
 
-  /** Puts the block of a leaf into the list of the largest class that it can hold. */
+  /** Puts the block of a leaf on the free list of the largest size class that fits into it. */
   #free(entry: number): void {
     const { buffer, start } = this
     const sizeClass = Math.floor(Math.min(uint32At(buffer, entry + CAPACITY), LEAF_BYTES) / CLASS_BYTES)

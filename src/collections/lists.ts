@@ -1,6 +1,6 @@
 /**
- * Commands on lists. Items are elements. Numbers are decimal integers, and negative positions count
- * from the end: -1 is the last element.
+ * Commands on lists. `count` is the integer that a command returns. Numbers in arguments are
+ * decimal integers, and negative positions count from the end: -1 is the last element.
  */
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
 import type { ErrorCode } from '../model/errors.ts'
@@ -11,36 +11,39 @@ import { stringEnd, writeString } from './item-encoding.ts'
 import { LEAF_BYTES } from './leaves.ts'
 
 export const ListCommand = codes('ListCommand', {
-  /** Adds elements at the start or at the end, one after the other. `count`: the new length. */
+  /** Adds elements at the start or at the end, one after the other. `count` is the new length. */
   PushLeft: 50,
   PushRight: 51,
-  /** Adds elements like a push, but only if the list exists. `count`: the length. */
+  /** Adds elements like a push, but only if the list exists. `count` is the length. */
   ExtendLeft: 52,
   ExtendRight: 53,
-  /** Removes and returns elements from the start or the end: the number of them, default 1. */
+  /**
+   * Removes and returns elements from the start or the end. Argument: their number, by default 1.
+   */
   PopLeft: 54,
   PopRight: 55,
-  /** `count`: the length. */
+  /** Returns the length of the list in `count`. */
   Length: 56,
-  /** Returns elements: position of the first and of the last one. */
+  /** Returns a range of elements. Arguments: the first and the last position. */
   Range: 57,
-  /** Removes all other elements: position of the first and of the last one that stay. */
+  /** Removes all elements outside a range. Arguments: the first and the last position to keep. */
   Trim: 58,
-  /** Replaces an element: position, element. */
+  /** Replaces an element. Arguments: position, new element. */
   Set: 59,
   /**
-   * Inserts an element: `before` or `after`, the element there, the new one. `count`: the length.
+   * Inserts an element next to another one. Arguments: `before` or `after`, the existing element,
+   * the new one. `count` is the new length.
    */
   Insert: 60,
   /**
-   * Removes equal elements: how many at most, and the element. A negative number of them begins at
-   * the end, and 0 removes all. `count`: removed elements.
+   * Removes the occurrences of an element. Arguments: the most to remove, and the element. A
+   * negative limit starts at the end, and 0 removes all. `count` is the number of removed elements.
    */
   Remove: 61,
   /**
-   * Returns positions of an element: the element, the number of the first wanted occurrence, how
-   * many positions at most, how many elements to examine at most. A negative occurrence counts from
-   * the end, and 0 is no limit.
+   * Returns the positions of an element, as LPOS does. Arguments: the element, the first wanted
+   * occurrence, the most positions to return, the most elements to examine. A negative occurrence
+   * counts from the end, and a limit of 0 means none.
    */
   Positions: 62,
 })
@@ -54,7 +57,8 @@ function push(isLeft: boolean): CollectionCommand['run'] {
     const { args, collection } = call
     const { items } = collection
     const bytes = args.remainingBytes
-    // Two leaves in a row have more than `LEAF_BYTES`.
+    // Any two consecutive new leaves hold more than `LEAF_BYTES`, which bounds the number of leaves
+    // that the push adds.
     collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes)
     if (isLeft) items.first()
     else items.end()
@@ -121,7 +125,10 @@ function removeItems(call: Call, count: number): null {
   return null
 }
 
-/** Reads the first and the last position. Returns the first one and the number of elements. */
+/**
+ * Reads a first and a last position from the arguments. Returns the start and the length of that
+ * range, clamped to the list.
+ */
 function rangeOf({ args, collection: { length } }: Call): [start: number, count: number] {
   const first = args.integer()
   const last = args.integer()

@@ -19,7 +19,7 @@ import { SORTED_SET_COMMANDS, type SortedSetCommand } from './sorted-sets.ts'
 import { STREAM_COMMANDS, type StreamCommand } from './streams/entry-commands.ts'
 import { GROUP_COMMANDS, type GroupCommand } from './streams/group-commands.ts'
 
-/** The first byte of a command. The groups have no value in common. */
+/** The first byte of an encoded command. Each code belongs to exactly one of these groups. */
 export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand | StreamCommand | GroupCommand
 
 const COMMANDS: readonly (CollectionCommand | undefined)[] = Array.from(
@@ -40,9 +40,10 @@ export function writesCollection(code: number): boolean {
 
 export class CommandRunner extends Call {
   /**
-   * Executes the command in `command[start, end)` on a live entry, or on an empty collection.
-   * Returns why nothing was changed, or `null`. The results and the changed value are valid until
-   * the next call. The value may be in the memory of `found`: then it was changed in place.
+   * Executes the command in `command[start, end)` on the live entry `found`, or on an empty
+   * collection for `null`. Returns an error code, in which case nothing was changed, or `null`. The
+   * results and the changed value are valid until the next call. The value of `found` may be
+   * changed in place.
    */
   run(command: Buffer, start: number, end: number, found: Entry | null): ErrorCode | null {
     const row = COMMANDS[command[start] as number]
@@ -69,8 +70,8 @@ export class CommandRunner extends Call {
   }
 
   /**
-   * Changes the value as at the primary. `found` must have the previous version. Without a command,
-   * only the expiry has changed. Returns false if that is not possible.
+   * Applies a delta from the primary to `found`, which must have the delta's previous version. A
+   * delta without a command changes only the expiry. Returns false if the delta cannot be applied.
    */
   follow({ command, start, end }: Delta, found: Entry): boolean {
     if (start < end) {

@@ -3,22 +3,28 @@
  * sequence with a key and the score for each element.
  *
  * A short element is its own key. The key of a long one is abbreviated to its first bytes and its
- * hash, so that the element is stored only once. Two elements can have the same abbreviation. Its
- * score therefore counts only if `Collection.items` has the element with this score.
+ * hash, so that the element is stored only once. Two elements can have the same abbreviation. A
+ * score from the index therefore counts only if `Collection.items` has the element with this score.
  */
 import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
 import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString } from './item-encoding.ts'
 import { hashOf, type Sequence } from './sequence.ts'
 
-/** Elements of this length or more are abbreviated to it. Higher: faster lookups, more memory. */
+/**
+ * In the index, elements of this length or more are abbreviated to this length. Higher: faster
+ * lookups, more memory.
+ */
 const KEY_BYTES = 24
 const PREFIX_BYTES = KEY_BYTES - 4
 /** The longest item of the index: a key and a double, with their lengths. */
 const MAX_ITEM_BYTES = KEY_BYTES + 10
-/** A scan returns at least one element for so many that it has read. See `scanElements`. */
+/**
+ * A scan returns at least one element for each this many that it reads, which keeps a whole scan
+ * O(n). See `scanElements`.
+ */
 const READS_PER_SCANNED = 32
 
-/** See `Collection`. */
+/** The parts of a `Collection` that the index needs. */
 interface SortedSet {
   readonly buffer: Buffer
   readonly isLarge: boolean
@@ -29,19 +35,25 @@ interface SortedSet {
 const abbreviation = Buffer.alloc(KEY_BYTES)
 const item = ByteWriter.scratch()
 
-/** The result is valid until the next call. */
+/**
+ * Returns the index key of a long element: its first bytes and its hash. The buffer is reused by
+ * the next call.
+ */
 function abbreviate(element: Buffer, start: number, end: number): Buffer {
   copyBytes(element, start, start + PREFIX_BYTES, abbreviation, 0)
   putUint32(abbreviation, PREFIX_BYTES, hashOf(element, start, end))
   return abbreviation
 }
 
-/** The most by which the index grows for `items` new items of together `bytes`. */
+/** Returns the most bytes by which the index grows for `items` new items of together `bytes`. */
 export function indexBytesFor(items: number, bytes: number): number {
   return Math.min(bytes, items * MAX_ITEM_BYTES)
 }
 
-/** Moves `scores` to the score of an element, also in a small sorted set. May move `items`. */
+/**
+ * Moves the cursor of `scores` to an element's score, and returns whether the element exists. Also
+ * works for a small sorted set. May move the cursor of `items`.
+ */
 export function findElement(set: SortedSet, element: Buffer, start: number, end: number): boolean {
   const { buffer, items, scores } = set
   if (!set.isLarge || end - start < KEY_BYTES) return scores.find(element, start, end)
@@ -54,7 +66,7 @@ export function findElement(set: SortedSet, element: Buffer, start: number, end:
   return false
 }
 
-/** Moves `items` to the element that `findElement` has just found. */
+/** Moves the cursor of `items` to the element that `findElement` has just found. */
 export function seekFound(set: SortedSet, element: Buffer, start: number, end: number): void {
   if (!set.isLarge || end - start < KEY_BYTES)
     set.items.seekInOrder(doubleAt(set.buffer, set.scores.keyEnd), element, start, end)
@@ -90,14 +102,18 @@ export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
 }
 
 /**
- * `Sequence.scan` for a large sorted set. `visit` gets the sequence that is at the element.
+ * Returns one page of a large sorted set, like `Sequence.scan`. `visit` gets the sequence whose
+ * cursor is at the element.
  *
  * An abbreviated element is found by reading all elements with its score and its first bytes. If
  * these are many, the call returns more than `count`, so that a whole scan stays O(n).
  */
 export function scanElements(set: SortedSet, from: number, count: number, visit: (at: Sequence) => void): number {
   const { buffer, items, scores } = set
-  /** The position in the index of one element of each group with the same score and prefix. */
+  /**
+   * For each group of long elements with the same score and prefix, the position of one of its keys
+   * in the index.
+   */
   const groups = new Map<string, number>()
   let next = from
   let scanned = 0
@@ -121,7 +137,10 @@ export function scanElements(set: SortedSet, from: number, count: number, visit:
   return next
 }
 
-/** Moves `items` to each long element with the prefix and the score of the abbreviation at `at`. */
+/**
+ * Calls `visit` with the cursor of `items` at each long element that has the prefix and the score
+ * of the index key at `at`.
+ */
 function readGroup({ buffer, items }: SortedSet, at: number, visit: () => void): void {
   const score = doubleAt(buffer, at + KEY_BYTES)
   const end = at + PREFIX_BYTES

@@ -4,7 +4,7 @@
  * An item is one string, or two for hashes, sorted sets and streams: a key and a value. A small
  * collection is a single leaf. A large one has a directory with the position, length, capacity and
  * number of items of each leaf (`leaves.ts`). So a position is found in O(leaves), and a change
- * moves the bytes of one leaf. Each added item divides at most one leaf.
+ * moves the bytes of one leaf. Each added item splits at most one leaf.
  *
  * In a hashed sequence, the directory also has the lowest hash of each leaf. A key is found by a
  * search for its leaf, whose items have no order.
@@ -18,42 +18,47 @@ import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves
 
 /** Leaves that are together shorter than this are merged when a collection is rewritten. */
 const MERGED_BYTES = 768
-/** See `#leafFor`. */
+/**
+ * The number of interpolation steps in the search for a hash's leaf, before it falls back to a
+ * binary search.
+ */
 const ESTIMATED_STEPS = 8
 
-/** The value that the sequence is in. See `Collection`. */
+/** The parts of a `Collection` that a sequence needs: the value that holds its leaves. */
 interface Memory extends Leaves {
   readonly isLarge: boolean
   readonly smallStart: number
   smallItems: number
 }
 
-/** For `#splitByHash`. */
+/** Scratch space for `#splitByHash`. */
 const hashes: number[] = []
 const movedItems = ByteWriter.scratch()
 
 export class Sequence {
   readonly #collection: Memory
-  /** The sequence whose leaves come first in the directory. */
+  /**
+   * The other sequence of the collection, if its leaves come before this one's in the directory.
+   */
   readonly #earlier: Sequence | null
   /** Number of leaves and of items, if the collection is large. */
   leaves = 0
   total = 0
   isHashed = false
-  /** Items have a value. */
+  /** Whether each item has a value after its key. */
   hasValues = false
   keyStart = 0
   keyEnd = 0
   valueStart = 0
   valueEnd = 0
-  /** The present item begins here, with the length of its key. */
+  /** The start of the item at the cursor, including the length prefix of its key. */
   at = 0
-  /** Its end. */
+  /** The end of the item at the cursor. */
   #next = 0
   #leaf = 0
   #leafStart = 0
   #leafEnd = 0
-  /** The position of the item in its leaf. */
+  /** The number of items before the cursor in its leaf. */
   #rank = 0
 
   constructor(collection: Memory, earlier: Sequence | null) {
@@ -66,7 +71,7 @@ export class Sequence {
     return this.#collection.isLarge ? this.total : this.#collection.smallItems
   }
 
-  /** The position of the cursor, from 0. O(leaves). */
+  /** The number of items before the cursor. O(leaves). */
   get index(): number {
     let index = this.#rank
     if (this.#leaf === 0) return index
@@ -76,7 +81,7 @@ export class Sequence {
     return index
   }
 
-  /** Size of the present item. */
+  /** The encoded size of the item at the cursor. */
   get itemBytes(): number {
     return this.#next - this.at
   }
@@ -99,7 +104,7 @@ export class Sequence {
     return this.#read()
   }
 
-  /** Moves behind the last item. O(1). */
+  /** Moves the cursor past the last item. O(1). */
   end(): void {
     this.#enterEnd(this.#leaves - 1)
   }
@@ -120,14 +125,17 @@ export class Sequence {
     return this.#read()
   }
 
-  /** Moves to the item at `index`. Returns false, at the end, if there is none. O(leaves). */
+  /**
+   * Moves the cursor to the item at `index`. If there is none, moves it to the end and returns
+   * false. O(leaves).
+   */
   seek(index: number): boolean {
     this.#leaf = 0
     this.#rank = 0
     return this.advance(index)
   }
 
-  /** Moves `items` items forward. Returns false, at the end, if there are fewer. O(leaves). */
+  /** Moves the cursor forward by `items`. If it reaches the end, returns false. O(leaves). */
   advance(items: number): boolean {
     let left = this.#rank + items
     let leaf = this.#leaf
@@ -144,8 +152,9 @@ export class Sequence {
   }
 
   /**
-   * Moves to the first item for which `isBefore` returns false. The items for which it returns true
-   * must come first. Returns false, at the end, if there is none. O(log leaves + items of a leaf).
+   * Moves the cursor by binary search to the first item for which `isBefore` returns false. The
+   * items for which it returns true must come first. If there is no such item, moves to the end and
+   * returns false. O(log leaves + items of a leaf).
    */
   seekFirst(isBefore: () => boolean): boolean {
     let low = 0
@@ -165,9 +174,8 @@ export class Sequence {
   }
 
   /**
-   * In a sequence in order of values, which are doubles, and then of keys: moves to the item with
-   * this value and key, or to the place where it belongs. Like `seekFirst`, without a call for each
-   * item.
+   * Moves the cursor to the item of a sorted set with the score `value` and this key, or to the
+   * place where it belongs. This is `seekFirst` without the cost of a callback for each item.
    */
   seekInOrder(value: number, key: Buffer, start: number, end: number): boolean {
     const collection = this.#collection
@@ -198,23 +206,23 @@ export class Sequence {
     return this.#search(key, start, end)
   }
 
-  /** After `find`: moves to a further item with the same key. */
+  /** Moves the cursor to the next item with the same key, after a successful `find`. */
   findNext(key: Buffer, start: number, end: number): boolean {
     this.at = this.#next
     this.#rank++
     return this.#search(key, start, end)
   }
 
-  /** Searches the rest of the leaf. */
+  /** Searches for a key from the cursor to the end of its leaf. */
   #search(key: Buffer, start: number, end: number): boolean {
     const { buffer } = this.#collection
     const bytes = stringBytes(end - start)
     let { at } = this
-    // Without writes to this object until the item is found.
+    // For speed, the loop uses local variables and updates the cursor only when it ends.
     for (let rank = this.#rank; at < this.#leafEnd; rank++) {
       const keyEnd = stringEnd(buffer, at)
       if (keyEnd - at === bytes) {
-        // Keys usually differ at the end.
+        // Compare from the last byte, because keys often have a common prefix.
         let same = end
         for (const distance = keyEnd - end; same > start && buffer[same - 1 + distance] === key[same - 1]; ) same--
         if (same === start) {
@@ -230,21 +238,21 @@ export class Sequence {
     return false
   }
 
-  /** Whether the present item has this key. */
+  /** Whether the item at the cursor has this key. */
   hasKey(key: Buffer, start: number, end: number): boolean {
     const { buffer } = this.#collection
     const { keyStart } = this
     const length = end - start
     if (this.keyEnd - keyStart !== length) return false
-    // Keys usually differ at the end.
+    // Compare from the last byte, because keys often have a common prefix.
     for (let i = length - 1; i >= 0; i--) if (buffer[keyStart + i] !== key[start + i]) return false
     return true
   }
 
   /**
-   * Visits the items of whole leaves, beginning with the one for the hash `from`, until there were
-   * `count`. Returns the hash for the next call, or 0 after the last leaf. Items that exist during
-   * all calls are visited, also if leaves are divided or merged in between. Only for hashed
+   * Visits whole leaves, starting with the leaf for the hash `from`, until at least `count` items
+   * were visited. Returns the hash for the next call, or 0 after the last leaf. An item that exists
+   * during all calls is visited, even if leaves are split or merged in between. Only for hashed
    * sequences and small collections.
    */
   scan(from: number, count: number, visit: () => void): number {
@@ -257,7 +265,7 @@ export class Sequence {
     return 0
   }
 
-  /** The hash of the present item. */
+  /** The hash of the key at the cursor. */
   get hash(): number {
     return hashOf(this.#collection.buffer, this.keyStart, this.keyEnd)
   }
@@ -277,12 +285,12 @@ export class Sequence {
     this.#put(source, start, length)
   }
 
-  /** Replaces the present item by one with the same key. The cursor may move. */
+  /** Replaces the item at the cursor by one with the same key. The cursor may move. */
   replace(source: Buffer, start: number, end: number): void {
     const { buffer } = this.#collection
     const length = end - start
     const more = length - this.itemBytes
-    // A leaf with a single item cannot be divided. It gets room for further growth.
+    // A leaf with a single item cannot be split, so enlarge its block instead.
     if (more > 0 && !this.#fits(more) && this.#itemsOf(this.#leaf) === 1 && source !== buffer) {
       this.#grow(more)
       this.#read()
@@ -296,7 +304,8 @@ export class Sequence {
       this.#read()
       return
     }
-    // The bytes may be those of the present item.
+    // Copy the new item if it is in the collection's own buffer, because the removal below moves
+    // those bytes.
     const item = source === buffer ? Buffer.from(source.subarray(start, end)) : source.subarray(start, end)
     this.#cut(1)
     if (this.isHashed) this.add(item, 0, length)
@@ -304,8 +313,8 @@ export class Sequence {
   }
 
   /**
-   * Removes `count` items from the cursor on. The cursor is at the next one, or at the end: then
-   * returns false. O(leaves + items of a leaf).
+   * Removes `count` items from the cursor on, and leaves the cursor at the following item. Returns
+   * false if there is none. O(leaves + items of a leaf).
    */
   remove(count: number = 1): boolean {
     let more = true
@@ -321,7 +330,7 @@ export class Sequence {
 
   /**
    * Appends encoded items to a value that is being built. They join the last leaf if both are
-   * short. Else they become a leaf, with `hash` as its lowest hash.
+   * short. Otherwise they become a new leaf, with `hash` as its lowest hash.
    */
   appendLeaf(source: Buffer, start: number, end: number, items: number, hash: number): void {
     const collection = this.#collection
@@ -334,7 +343,7 @@ export class Sequence {
     this.#changeLength(end - start, items)
   }
 
-  /** Appends the leaves of a sequence of another value. */
+  /** Appends all items of a sequence that is in another value, leaf by leaf. */
   appendAll(other: Sequence): void {
     const { buffer, start } = other.#collection
     for (let leaf = 0; leaf < other.leaves; leaf++) {
@@ -354,7 +363,7 @@ export class Sequence {
     return end
   }
 
-  /** The value has moved by `distance` bytes. */
+  /** Adjusts the cursor after the value has moved by `distance` bytes. */
   relocate(distance: number): void {
     this.at += distance
     this.#next += distance
@@ -370,7 +379,7 @@ export class Sequence {
     return this.#collection.isLarge ? this.leaves : 1
   }
 
-  /** The place of leaf 0 in the directory. */
+  /** The index of this sequence's first leaf in the directory, which both sequences share. */
   get #firstLeaf(): number {
     return this.#earlier === null ? 0 : this.#earlier.leaves
   }
@@ -386,7 +395,8 @@ export class Sequence {
       const entry = this.#entryAt(leaf)
       this.#leafStart = collection.start + uint32At(collection.buffer, entry + AT)
       this.#leafEnd = this.#leafStart + uint32At(collection.buffer, entry + LENGTH)
-      // Items change only in the present leaf and in new blocks.
+      // Save the leaf for undoing when the cursor enters it. That is enough, because items change
+      // only in the cursor's leaf and in new blocks.
       collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.#ofLeaf(leaf, CAPACITY))
       collection.undoLog?.save(collection.buffer, entry, entry + ENTRY_BYTES)
     } else {
@@ -414,7 +424,7 @@ export class Sequence {
     this.at = this.#endOf(items)
   }
 
-  /** The end of the next `items` items of the leaf. */
+  /** Returns the position after the next `items` items of the cursor's leaf. */
   #endOf(items: number): number {
     const { buffer } = this.#collection
     let end = this.at
@@ -430,8 +440,8 @@ export class Sequence {
   }
 
   /**
-   * Removes whole leaves from the present one on, with fewer than `limit` items together. Returns
-   * the number of these items.
+   * Removes whole leaves from the cursor's leaf on, as long as they have fewer than `limit` items
+   * together. Returns the number of removed items.
    */
   #cutLeaves(limit: number): number {
     let items = 0
@@ -446,7 +456,10 @@ export class Sequence {
     return items
   }
 
-  /** Removes the leaf if it is empty and not the only one. Reads the present or the next item. */
+  /**
+   * Removes the cursor's leaf if it is empty and not the only one. Then reads the item at or after
+   * the cursor, and returns false if there is none.
+   */
   #leaveEmptyLeaf(): boolean {
     if (this.#leafEnd === this.#leafStart && this.#leaves > 1) {
       this.#removeLeaves(this.#leaf, this.#leaf + 1)
@@ -474,13 +487,13 @@ export class Sequence {
     return true
   }
 
-  /** Whether the present leaf has room for `length` more bytes. */
+  /** Whether the block of the cursor's leaf has room for `length` more bytes. */
   #fits(length: number): boolean {
     if (!this.#collection.isLarge) return true
     return this.#leafEnd - this.#leafStart + length <= this.#ofLeaf(this.#leaf, CAPACITY)
   }
 
-  /** Whether the present leaf should be divided before it gets `length` more bytes. */
+  /** Whether the cursor's leaf should be split before it gets `length` more bytes. */
   #overflows(length: number): boolean {
     const bytes = this.#leafEnd - this.#leafStart
     return this.#collection.isLarge && bytes > 0 && bytes + length > LEAF_BYTES
@@ -496,9 +509,9 @@ export class Sequence {
   }
 
   /**
-   * Gives the present leaf room for an item. A new leaf gets room for as many of this length as it
-   * can take, because items are often added in order. Another one grows to the next size class, or
-   * by an eighth if it is above all classes.
+   * Gives the cursor's leaf room for an item of `length` bytes. An empty leaf gets room for as many
+   * such items as a leaf can hold, because items are often added in order. Any other leaf grows to
+   * the next size class, or by an eighth if it is above all classes.
    */
   #grow(length: number): void {
     const bytes = this.#leafEnd - this.#leafStart
@@ -514,8 +527,9 @@ export class Sequence {
   }
 
   /**
-   * Finds a leaf for an item at the cursor: the previous one if the cursor is at its end and it is
-   * short enough. Else the present leaf is divided, and the cursor stays with the shorter part.
+   * Makes room for an item at the cursor, whose leaf is full. If the cursor is at the start of the
+   * leaf and the previous leaf has room, moves to the end of that one. Otherwise splits the leaf at
+   * the cursor, and moves to the shorter part.
    */
   #splitAtCursor(length: number): void {
     const leaf = this.#leaf
@@ -530,9 +544,9 @@ export class Sequence {
   }
 
   /**
-   * Divides the present leaf between its lowest and highest hash, and moves to the end of the part
-   * for a new item with `hash`. This item counts too, so it need not join a single long one. Has no
-   * effect if all hashes are equal.
+   * Splits the cursor's leaf halfway between its lowest and highest hash, and moves to the end of
+   * the part in which a new item with `hash` belongs. The new hash counts as one of the leaf's, so
+   * the item can be separated from a single long one. Does not split if all hashes are equal.
    */
   #splitByHash(hash: number): void {
     const { buffer } = this.#collection
@@ -568,15 +582,18 @@ export class Sequence {
     this.#enterEnd(hash < pivot ? leaf : leaf + 1)
   }
 
-  /** See `Leaves.split`. The caller enters a leaf afterwards. */
+  /**
+   * Splits the cursor's leaf with `Leaves.split`. The cursor is invalid until the caller enters a
+   * leaf.
+   */
   #split(bytes: number, items: number, hash: number): void {
     this.#collection.split(this.#firstLeaf + this.#leaf, bytes, items, hash)
     this.leaves++
   }
 
   /**
-   * The last leaf whose lowest hash is `hash` or less. Hashes are spread evenly, so the first steps
-   * estimate the distance to this leaf. If that is not enough, a binary search follows.
+   * Returns the last leaf whose lowest hash is at most `hash`. Hashes are spread evenly, so this
+   * starts as an interpolation search, and falls back to a binary search.
    */
   #leafFor(hash: number): number {
     if (!this.isHashed) return 0
@@ -596,7 +613,10 @@ export class Sequence {
     return low
   }
 
-  /** The present leaf gets longer or shorter. */
+  /**
+   * Adds `bytes` and `items`, which may be negative, to the counts of the cursor's leaf and of the
+   * collection.
+   */
   #changeLength(bytes: number, items: number): void {
     const collection = this.#collection
     this.#leafEnd += bytes
@@ -617,7 +637,7 @@ export class Sequence {
     const collection = this.#collection
     collection.remove(this.#firstLeaf + from, this.#firstLeaf + to)
     this.leaves -= to - from
-    // The first leaf begins at hash 0.
+    // The new first leaf must cover all hashes from 0 on.
     if (from === 0) putUint32(collection.buffer, this.#entryAt(0) + HASH, 0)
   }
 

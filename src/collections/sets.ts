@@ -1,4 +1,4 @@
-/** Commands on sets. Items are the elements. */
+/** Commands on sets. An item is one element. `count` is the integer that a command returns. */
 
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
@@ -10,13 +10,13 @@ import { stringEnd } from './item-encoding.ts'
 import { allItems, countItems, editForItems, randomItems, removeItems, scanItems } from './items.ts'
 
 export const SetCommand = codes('SetCommand', {
-  /** Adds elements. `count`: new elements. */
+  /** Adds elements. `count` is the number of new ones. */
   Add: 30,
-  /** Removes elements. `count`: removed elements. */
+  /** Removes elements. `count` is the number of removed ones. */
   Remove: 31,
-  /** Returns an empty string for each existing element, null for others. */
+  /** Returns, for each argument, an empty string if the set has it, and otherwise null. */
   Has: 32,
-  /** `count`: number of elements. */
+  /** Returns the number of elements in `count`. */
   Length: 33,
   /** Returns all elements. */
   All: 34,
@@ -24,7 +24,7 @@ export const SetCommand = codes('SetCommand', {
   Scan: 35,
   /** Returns random items, with the arguments of `randomItems`. */
   Random: 36,
-  /** Removes and returns elements, with the arguments of `SetCommand.Random`. */
+  /** Removes and returns random elements, with the arguments of `randomItems`. */
   Pop: 37,
 })
 export type SetCommand = CodeOf<typeof SetCommand>

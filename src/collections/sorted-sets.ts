@@ -4,7 +4,7 @@
  *
  * `collection.items` has this order. `collection.scores` finds the score of an element, also in a
  * small sorted set, where both are the same leaf. In a large one, it is an index
- * (`score-index.ts`), so a change concerns both.
+ * (`score-index.ts`), so a change must update both.
  */
 
 import { compareBytes } from '../lib/bytes.ts'
@@ -19,21 +19,28 @@ import { addToIndex, findElement, removeFromIndex, seekFound } from './score-ind
 
 export const SortedSetCommand = codes('SortedSetCommand', {
   /**
-   * Adds elements or changes their scores: options, n x (element, score). `count`: new elements. With
-   * `AddOption.Increment`, adds to the score of the only element, and returns the sum or null.
+   * Adds elements or changes their scores. Arguments: `AddOption` flags, n x (element, score).
+   * `count` is the number of new elements. With `AddOption.Increment`, adds to the score of a
+   * single element, and returns the sum or null.
    */
   Add: 80,
   /** Returns the scores of elements, null for missing ones. */
   Scores: 81,
-  /** Removes elements. `count`: removed elements. */
+  /** Removes elements. `count` is the number of removed ones. */
   Remove: 82,
-  /** Returns the score of an element, or null: options, element. `count`: its rank, from 0. */
+  /**
+   * Returns the score of an element, or null, and its rank from 0 in `count`. Arguments:
+   * `RangeOption` flags, element.
+   */
   Rank: 83,
-  /** Returns the elements in a range (see `rangeOf`). `count`: their number. */
+  /**
+   * Returns the elements in a range, and their number in `count`. `rangeOf` describes the
+   * arguments.
+   */
   Range: 84,
-  /** `count`: number of elements in a range. */
+  /** Returns the number of elements in a range in `count`. */
   Count: 85,
-  /** Removes a range. `count`: removed elements. */
+  /** Removes the elements in a range. `count` is their number. */
   RemoveRange: 86,
   /** Removes a range and returns its elements. */
   Pop: 87,
@@ -51,13 +58,19 @@ export const AddOption = flags('AddOption', {
   IfGreater: 4,
   IfLess: 8,
   Increment: 16,
-  /** `count` includes elements whose score has changed. */
+  /** The returned count includes elements whose score has changed (the option CH of ZADD). */
   CountChanges: 32,
-  /** The elements are new, and in the order of a sorted set after all others. */
+  /**
+   * The caller guarantees that the elements are new, sorted, and above all existing ones, so they
+   * are simply appended.
+   */
   InOrder: 64,
 })
 
-/** Options of ranges. */
+/**
+ * How the limits of a range are given. This code is combined with the `RangeOption` flags in one
+ * argument.
+ */
 export const RangeBy = codes('RangeBy', {
   Rank: 0,
   Score: 1,
@@ -75,7 +88,8 @@ export const RangeOption = flags('RangeOption', {
 })
 
 /**
- * The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before an element. Else it is `(`.
+ * The first byte of a limit as in ZRANGEBYLEX: `-`, `+`, or `[` before an included element. Any
+ * other limit starts with `(`.
  */
 const BELOW_ALL = 0x2d
 const ABOVE_ALL = 0x2b
@@ -120,8 +134,8 @@ function addElements(call: Call): ErrorCode | null {
 }
 
 /**
- * Calls `Collection.edit` for the elements from position `first` of the arguments on. Returns
- * whether the cursors are still valid.
+ * Makes room for the elements from position `first` of the arguments on, with `Collection.edit`.
+ * Returns whether the cursors are still valid.
  */
 function editFrom({ args, collection }: Call, first: number, options: number): boolean {
   const { buffer, end: present } = args
@@ -130,7 +144,8 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
   let added = count
   let bytes = args.remainingBytes
   const hasRoom = collection.hasRoom(count, bytes)
-  // Elements that only get another score may still fit.
+  // Existing elements only get a new score and need no room, so subtract them before the value is
+  // enlarged.
   while (!hasRoom && collection.length > 0 && args.hasMore) {
     const { at, start, end } = args.next()
     args.next()
@@ -139,7 +154,8 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
     bytes -= args.end - at
   }
   args.end = present
-  // A new score can divide a leaf, but only new elements count for a collection that stays small.
+  // In a large collection, a changed score can split a leaf, so all elements count. If the
+  // collection stays small, only new ones do.
   collection.edit(!collection.isLarge && collection.hasRoom(added, bytes) ? added : count, bytes)
   return hasRoom
 }
@@ -199,16 +215,16 @@ function findRank(call: Call): null {
 
 interface Range {
   readonly options: number
-  /** Indexes in `items`. */
+  /** The range covers the items with an index in `[from, to)`. */
   readonly from: number
   readonly to: number
 }
 
 /**
- * Reads a range: options, minimum, maximum, and optionally the number of elements to skip and the
- * maximum number of elements. Ranks can be negative: they count from the end. With `RangeBy.Lex`,
- * all elements should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves +
- * items of a leaf).
+ * Reads a range from the arguments: options, minimum, maximum, and optionally the number of
+ * elements to skip and the maximum number of elements. Ranks can be negative: they count from the
+ * end. With `RangeBy.Lex`, all elements should have the same score, and the limits have the form of
+ * ZRANGEBYLEX. O(leaves + items of a leaf).
  */
 function rangeOf(call: Call): Range {
   const { args } = call
@@ -241,7 +257,10 @@ function rangeOf(call: Call): Range {
   return from < to ? { options, from, to } : { options, from: 0, to: 0 }
 }
 
-/** Returns the number of items whose score is below the next argument, or equal to it. */
+/**
+ * Reads a score from the arguments, and returns the number of items with a lower score. With
+ * `orEqual`, equal scores count too.
+ */
 function indexOfScore({ args, collection }: Call, orEqual: boolean): number {
   const { buffer, items } = collection
   const limit = args.double()
@@ -253,8 +272,8 @@ function indexOfScore({ args, collection }: Call, orEqual: boolean): number {
 }
 
 /**
- * The position of a limit on elements. `isMax`: the next argument is a maximum, which can include
- * itself.
+ * Reads a limit as in ZRANGEBYLEX from the arguments, and returns the index at which the range
+ * starts, or with `isMax` the index at which it ends.
  */
 function indexOfElement({ args, collection }: Call, isMax: boolean): number {
   const { buffer, items } = collection
@@ -304,7 +323,10 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
   items.remove(to - from)
 }
 
-/** The most by which an element and its score, as text, are longer in a reply than in the results. */
+/**
+ * The most bytes that RESP framing and the score's text add to an element and its score, compared
+ * with `Call.results`.
+ */
 const SCORED_FRAME_BYTES = 34
 
 const REMOVE_EVENTS: readonly number[] = [

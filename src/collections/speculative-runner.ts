@@ -1,6 +1,7 @@
 /**
- * SpeculativeRunner: finds out what commands would return and change, and leaves the collection as it was. The
- * commands run in place and are undone, so the cost does not depend on the size of the collection.
+ * Speculative execution: finds out what commands would return and change, and leaves the collection
+ * as it was. The commands run in place and are undone, so the cost does not depend on the size of
+ * the collection.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { Entry } from '../model/entry.ts'
@@ -14,7 +15,7 @@ import { SetCommand } from './sets.ts'
 import { SortedSetCommand } from './sorted-sets.ts'
 import { UndoLog } from './undo-log.ts'
 
-/** What a command has returned and done. See `Call`. */
+/** The outcome of one speculatively executed command. The fields are those of `Call`. */
 export interface TriedCommand {
   readonly error: ErrorCode | null
   readonly count: number
@@ -31,9 +32,10 @@ export class SpeculativeRunner extends CommandRunner {
   readonly #current = new Entry()
 
   /**
-   * Tries `commands` in order, after the `earlier` ones. Stops after a command that empties the
-   * collection, or whose results reach `maxResultBytes` with those before it. `isFull`: a command
-   * that makes the value larger fails with `OUT_OF_MEMORY`.
+   * Executes the `earlier` commands and then `commands`, undoes all of them, and returns the
+   * outcomes of `commands`. Stops after a command that empties the collection, or when the results
+   * reach `maxResultBytes` in total. With `isFull`, a command that makes the value larger fails
+   * with `OUT_OF_MEMORY`.
    */
   tryAll(
     found: Entry,
@@ -74,14 +76,15 @@ export class SpeculativeRunner extends CommandRunner {
     const { buffer, start, end } = collection
     if (end - start > MAX_COLLECTION_BYTES) return 'COLLECTION_TOO_LARGE'
     if (end - start > maxValueBytes) return 'OUT_OF_MEMORY'
-    // The next command may use the memory of a small copy.
+    // Copy a value that may be in the collection's reused buffer, because the next command may
+    // overwrite that buffer.
     if (buffer === this.#current.value || collection.hasOwnBuffer) this.#current.setValue(buffer, start, end)
     else this.#current.setValue(Buffer.from(buffer.subarray(start, end)))
     return null
   }
 }
 
-/** The commands with the arguments of `randomItems`. */
+/** The commands whose second argument is a random seed (see `randomItems`). */
 const RANDOM: ReadonlySet<number | undefined> = new Set([
   HashCommand.Random,
   SetCommand.Random,
@@ -93,7 +96,7 @@ export function isRandomCommand(code: number | undefined): boolean {
   return RANDOM.has(code)
 }
 
-/** Whether two commands differ at most in their random numbers. */
+/** Whether two encoded commands are equal apart from their random seeds. */
 export function isSameCommand(one: Buffer, other: Buffer): boolean {
   if (one[0] !== other[0]) return false
   return isRandomCommand(one[0]) ? withoutRandomNumber(one).equals(withoutRandomNumber(other)) : one.equals(other)

@@ -1,13 +1,16 @@
 /** Undo log: the pages of a value as they were before their first change. */
 
-/** Higher: more is copied for a small change. Lower: more lookups for a large one. */
+/**
+ * The size of the pieces in which a value is saved. Higher: more is copied for a small change.
+ * Lower: more lookups for a large one.
+ */
 const PAGE_BYTES = 2048
 
 export class UndoLog {
   readonly #buffer: Buffer
   readonly #value: Buffer
   readonly #start: number
-  /** By number. */
+  /** The original bytes of each saved page, by page number. */
   readonly #pages = new Map<number, Buffer>()
 
   constructor(buffer: Buffer, start: number, end: number) {
@@ -16,7 +19,10 @@ export class UndoLog {
     this.#start = start
   }
 
-  /** `buffer[start, end)` may change next. Has no effect for a copy of the value. */
+  /**
+   * Saves the pages of `buffer[start, end)` before they change. Has no effect if `buffer` is not
+   * the buffer of the original value.
+   */
   save(buffer: Buffer, start: number, end: number): void {
     if (buffer !== this.#buffer) return
     for (let page = Math.floor((start - this.#start) / PAGE_BYTES); page * PAGE_BYTES < end - this.#start; page++) {

@@ -12,20 +12,29 @@ interface ConsumerParts extends Pick<Consumer, 'name' | 'seenMs' | 'activeMs'> {
 }
 
 interface GroupParts extends Pick<Group, 'name' | 'lastId'> {
-  /** `null`: it follows from `lastId`, if possible. */
+  /**
+   * The number of entries that the group has read. With `null`, it is derived from `lastId` if
+   * possible.
+   */
   readonly entriesRead: number | null
   readonly consumers: readonly ConsumerParts[]
 }
 
 export interface StreamParts extends Pick<Stream, 'lastId' | 'maxDeletedId' | 'entriesAdded'> {
-  /** In order. `fields` has names and values as strings. */
+  /**
+   * The entries in ascending order of their IDs. `fields` has their names and values as encoded
+   * strings.
+   */
   readonly entries: readonly { readonly id: Buffer; readonly fields: Buffer }[]
   readonly groups: readonly GroupParts[]
 }
 
 const collection = new Collection()
 
-/** The result is valid until the next call. Throws `MalformedError`. */
+/**
+ * Builds a stream in a collection that is reused by the next call. Throws `MalformedError` if the
+ * parts are inconsistent.
+ */
 export function buildStream(parts: StreamParts): Collection {
   reserve(parts)
   const stream = new Stream().open(collection)

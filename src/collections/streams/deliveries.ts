@@ -9,7 +9,7 @@ import { StringReader, writeString } from '../item-encoding.ts'
 import { bytesForName, type Consumer, type Group, Groups, PENDING_BYTES, type Pending } from './groups.ts'
 import type { Stream } from './stream.ts'
 
-/** The most by which an entry is longer in a reply than in the results, without its fields. */
+/** The most bytes that RESP framing adds to a stream entry, apart from its fields. */
 const ENTRY_FRAME_BYTES = 48
 
 const strings = new StringReader()
@@ -24,12 +24,14 @@ export class Deliveries {
   readonly #stream: Stream
   readonly #groups: Groups
   readonly #group: Group
-  /** By ID, as latin1. */
+  /** The collected changes of pending entries, keyed by the entry ID as a latin1 string. */
   readonly #changes = new Map<string, Change>()
   #frameBytes = 0
   /** The consumer of the command. `found` is null if the command creates it. */
   #reader: { readonly name: Buffer; readonly found: Consumer | null; readonly nowMs: number } | null = null
-  /** The consumer has got an entry that it did not ask for by its own history. */
+  /**
+   * Set if the consumer has read a new entry or claimed one. `apply` then updates its active time.
+   */
   isActive = false
 
   constructor(call: Call, stream: Stream, group: Group) {
@@ -39,24 +41,36 @@ export class Deliveries {
     this.#group = group
   }
 
-  /** The number that the consumer has, or will get. */
+  /**
+   * The number that identifies the command's consumer. For a new consumer, the number that it will
+   * get.
+   */
   get consumer(): number {
     return this.#reader?.found?.number ?? this.#stream.nextNumber
   }
 
-  /** The command is an attempt of this consumer. Returns it, if it exists. */
+  /**
+   * Sets the consumer that issues the command. Returns that consumer, or `null` if `apply` will
+   * create it.
+   */
   by(name: Buffer, nowMs: number): Consumer | null {
     this.#reader = { name, found: this.#groups.findConsumer(this.#group, name), nowMs }
     return this.#reader.found
   }
 
-  /** The pending entry, after the changes so far. Moves the cursor. */
+  /**
+   * Returns the pending entry with this ID, as it will be after the collected changes. May move the
+   * cursor of the stream.
+   */
   find(id: Buffer): Pending | null {
     const change = this.#changes.get(id.toString('latin1'))
     return change === undefined ? this.#groups.findPending(this.#group, id) : change.after
   }
 
-  /** `before` is the result of `find`. */
+  /**
+   * Collects a change of a pending entry. `before` is the result of `find`, and an `after` of
+   * `null` removes it.
+   */
   change(id: Buffer, before: Pending | null, after: Pending | null): void {
     const name = id.toString('latin1')
     this.#changes.set(name, { before: (this.#changes.get(name) ?? { before }).before, after })
@@ -73,7 +87,10 @@ export class Deliveries {
     return call.results.length + this.#frameBytes <= MAX_RESULT_BYTES
   }
 
-  /** Makes all changes, and saves the group. Returns why there are none. Throws `NoRoomError`. */
+  /**
+   * Applies the collected changes and saves the group. Returns an error code, without any change,
+   * if the reply would be too long. Throws `NoRoomError`.
+   */
   apply(): ErrorCode | null {
     const [call, groups, group, reader] = [this.#call, this.#groups, this.#group, this.#reader]
     if (call.isTooLongToPop(this.#frameBytes)) return 'MESSAGE_TOO_LARGE'

@@ -18,25 +18,35 @@ import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './st
 
 export const StreamCommand = codes('StreamCommand', {
   /**
-   * Adds an entry: its ID, a trim, and the fields with their values. The ID may be only its
-   * milliseconds, or empty for the present time. Returns the whole ID.
+   * Adds an entry and returns its ID. Arguments: the ID, the three arguments of a trim, and the
+   * fields with their values. The ID may have only its milliseconds, or be empty for the current
+   * time.
    */
   Add: 110,
   /** Like `Add`, but returns nothing if the stream does not exist. */
   Extend: 111,
-  /** Removes the first entries: a trim. `count`: removed entries. */
+  /**
+   * Removes the oldest entries. Arguments: a `TrimBy`, its threshold, and the most entries to
+   * remove. `count` is the number of removed entries.
+   */
   Trim: 112,
-  /** Removes the entries with these IDs. `count`: removed entries. */
+  /** Removes the entries with the given IDs. `count` is the number of removed entries. */
   Delete: 113,
-  /** `count`: the number of entries. */
+  /** Returns the number of entries in `count`. */
   Length: 114,
-  /** Returns entries: the lowest ID, the highest ID, their limit. `count`: 1 if the key exists. */
+  /**
+   * Returns a range of entries. Arguments: lowest ID, highest ID, the most entries to return.
+   * `count` is 1 if the key exists.
+   */
   Range: 115,
   /** Like `Range`, from the highest ID down. */
   ReverseRange: 116,
-  /** Returns the highest ID so far. */
+  /** Returns the highest ID that the stream has ever had. */
   LastId: 117,
-  /** Sets the highest ID so far, the highest deleted ID unless 0-0, the added entries unless -1. */
+  /**
+   * Implements XSETID. Arguments: the last ID, the highest deleted ID (0-0 keeps it), and the
+   * number of entries ever added (-1 keeps it).
+   */
   SetId: 118,
   /**
    * Returns the highest ID so far, the highest deleted ID and the first ID, and the numbers of
@@ -46,10 +56,13 @@ export const StreamCommand = codes('StreamCommand', {
 })
 export type StreamCommand = CodeOf<typeof StreamCommand>
 
-/** A trim keeps a number of entries, or those from an ID on. */
+/** Whether a trim keeps a number of entries (MAXLEN), or the entries from an ID on (MINID). */
 export const TrimBy = codes('TrimBy', { Length: 0, Id: 1 })
 
-/** Why a command has done nothing. These are no error codes, because their texts vary. */
+/**
+ * The reasons why a stream command was refused. They are not error codes, because the text of the
+ * reply depends on the command.
+ */
 export const StreamRefusal = codes('StreamRefusal', {
   NoStream: 1,
   NoGroup: 2,
@@ -61,12 +74,16 @@ export const StreamRefusal = codes('StreamRefusal', {
 export type StreamRefusal = CodeOf<typeof StreamRefusal>
 
 /**
- * A stream with groups takes a new entry only if it has this share of its size left for pending
- * entries. Otherwise nobody could read a stream in a full store, and it would stay full.
+ * A stream with groups accepts a new entry only if this share of its size remains free for pending
+ * entries. Otherwise consumers could not read a stream in a full store, and the store would stay
+ * full.
  */
 const PENDING_SHARE = 1 / 64
 
-/** Above every number of items. */
+/**
+ * A command reports a `StreamRefusal` by adding it to this number in `count`. No real count is so
+ * high.
+ */
 const REFUSED = 2 ** 31
 
 const stream = new Stream()
@@ -81,7 +98,7 @@ export function refuse(call: Call, refusal: StreamRefusal): null {
   return null
 }
 
-/** Returns an argument that must be an ID. */
+/** Returns the argument after checking that it has the length of an ID. Throws `MalformedError`. */
 export function idFrom(argument: Buffer): Buffer {
   if (argument.length !== STREAM_ID_BYTES) throw new MalformedError('expected an ID')
   return argument
@@ -91,7 +108,10 @@ export function addNumbers({ results }: Call, ...numbers: readonly number[]): vo
   for (const number of numbers) writeString(results, Buffer.from(String(number)))
 }
 
-/** Completes the given ID, which must be above `last`. */
+/**
+ * Returns the ID for a new entry, which must be above `last`. `given` is a whole ID, only its
+ * milliseconds, or empty for the current time.
+ */
 function idAfter(last: Buffer, given: Buffer, nowMs: number): Buffer | ErrorCode {
   const lastMs = last.readBigUInt64BE(0)
   const lastSequence = last.readBigUInt64BE(8)
@@ -111,11 +131,12 @@ function add(call: Call): ErrorCode | null {
   const id = idAfter(stream.open(collection).lastId, given, call.nowMs)
   if (typeof id === 'string') return id
   call.add(id, 0, id.length)
-  // Replicas have another time.
+  // Replicas get the command with the generated ID, because their clocks differ.
   if (given.length === 0) call.effect = Buffer.concat([Buffer.of(StreamCommand.Add), call.results.view(), args.rest()])
   const trim = readTrim(args)
   const fields = args.rest()
-  // The trim comes first, so that only the trimmed stream has to fit. It may include the new entry.
+  // Trim before adding, so that only the trimmed stream has to fit. The trim may remove the new
+  // entry too.
   const trimmed = trimmedCount(trim, id)
   const removed = Math.min(trimmed, stream.length)
   const isKept = trimmed === removed
@@ -149,7 +170,10 @@ function readTrim(args: StringReader): Trim {
   return { threshold, limit: args.integer() }
 }
 
-/** The number of entries that a trim removes, after one with the ID `added` has been added. */
+/**
+ * Returns the number of entries that a trim removes. If `added` is not null, counts as if an entry
+ * with that ID had been added.
+ */
 function trimmedCount({ threshold, limit }: Trim, added: Buffer | null): number {
   const length = stream.length + (added === null ? 0 : 1)
   if (typeof threshold === 'number') return Math.max(0, Math.min(limit, length - threshold))
@@ -178,7 +202,7 @@ function removeEntries(call: Call): null {
     if (!stream.find(id)) continue
     if (call.count++ === 0) {
       collection.edit(0, 0)
-      // A small collection has moved.
+      // Find the entry again, because `edit` has copied a small collection to another buffer.
       stream.find(id)
     }
     stream.remove()

@@ -20,43 +20,69 @@ import { Progress } from './progress.ts'
 import { compareIds, HEAD_BYTES, LOWEST_ID, Stream } from './stream.ts'
 
 export const GroupCommand = codes('GroupCommand', {
-  /** Group, its last ID or empty for that of the stream, entries read, 1 to create the stream. */
+  /**
+   * Creates a group. Arguments: group, its last ID (empty for that of the stream), entries read,
+   * and 1 to create a missing stream.
+   */
   Create: 130,
-  /** Group, and the next two arguments of `Create`. */
+  /**
+   * Sets the position of a group. Arguments: group, last ID (empty for that of the stream), entries
+   * read.
+   */
   SetId: 131,
   Destroy: 132,
-  /** Time, group, consumer. `count`: 1 if it is new. */
+  /** Creates a consumer. Arguments: time, group, consumer. `count` is 1 if it is new. */
   CreateConsumer: 133,
-  /** Group, consumer. `count`: its pending entries. */
+  /**
+   * Deletes a consumer. Arguments: group, consumer. `count` is the number of its pending entries.
+   */
   DeleteConsumer: 134,
-  /** Time, group, consumer, limit, 1 if nothing becomes pending. Returns the next entries. */
+  /**
+   * Returns the entries that the group has not read yet. Arguments: time, group, consumer, limit,
+   * and 1 for NOACK.
+   */
   Read: 135,
-  /** Time, group, consumer, limit, ID. Returns its later pending entries, deleted ones as null. */
+  /**
+   * Returns a consumer's pending entries after an ID, with null fields for deleted ones. Arguments:
+   * time, group, consumer, limit, ID.
+   */
   ReadAgain: 136,
-  /** Group, IDs. `count`: those that were pending. */
+  /**
+   * Acknowledges entries. Arguments: group, IDs. `count` is the number of those that were pending.
+   */
   Acknowledge: 137,
   /**
-   * Time, group, consumer, least idle time, `ClaimOption`s, time of the delivery, deliveries or -1,
-   * least last ID of the group, IDs. Returns the claimed entries.
+   * Implements XCLAIM, and returns the claimed entries. Arguments: time, group, consumer, minimum
+   * idle time, `ClaimOption` flags, delivery time, delivery count or -1, a lower bound for the
+   * group's last ID, and the IDs.
    */
   Claim: 138,
   /**
-   * The first five arguments of `Claim`, first ID, limit. Returns the claimed entries (`count`),
-   * the next ID or 0-0, and the IDs of deleted entries.
+   * Implements XAUTOCLAIM. Arguments: the first five of `Claim`, first ID, limit. Returns `count`
+   * claimed entries, the next ID or 0-0, and the IDs of deleted entries.
    */
   ClaimIdle: 139,
   /**
-   * Group, lowest ID, highest ID, limit, least idle time, optionally a consumer. Returns for each
-   * pending entry: ID, consumer, time of the delivery, idle time, deliveries.
+   * Lists pending entries, each with ID, consumer, delivery time, idle time and delivery count.
+   * Arguments: group, lowest ID, highest ID, limit, minimum idle time, and optionally a consumer.
    */
   Pending: 140,
-  /** Group. `count`: pending entries. Returns the first and last ID, and consumers with counts. */
+  /**
+   * Returns the first and the last pending ID of a group, and each consumer with its number of
+   * pending entries. `count` is their total.
+   */
   PendingSummary: 141,
-  /** Group. Returns for each consumer: name, pending, seen, active, idle, inactive. */
+  /**
+   * Lists the consumers of a group, each with name, pending count, seen time, active time, idle
+   * time and inactive time.
+   */
   Consumers: 142,
-  /** No arguments. Returns for each group: name, last ID, consumers, pending, entries read, lag. */
+  /**
+   * Lists all groups, each with name, last ID, number of consumers, pending count, entries read and
+   * lag. Has no arguments.
+   */
   List: 143,
-  /** Group. Only refuses. */
+  /** Only checks that the stream and the group exist, and is refused otherwise. */
   Check: 144,
 })
 export type GroupCommand = CodeOf<typeof GroupCommand>
@@ -64,9 +90,12 @@ export type GroupCommand = CodeOf<typeof GroupCommand>
 export const ClaimOption = flags('ClaimOption', {
   /** Entries that are not pending are claimed too. */
   Force: 1,
-  /** The results have null for the fields, and the claim counts as no delivery. */
+  /**
+   * The results have null in place of the fields, and the claim does not increase the delivery
+   * count.
+   */
   JustId: 2,
-  /** The time of the delivery counts back from the present. */
+  /** The argument for the delivery time is an idle time in ms, and not a time since 1970. */
   IsIdleTime: 4,
 })
 
@@ -204,7 +233,7 @@ function deliver(
   const ids: Buffer[] = []
   for (let more = stream.seekAfter(group.lastId); more && ids.length < limit; more = stream.next()) {
     ids.push(Buffer.from(stream.entry.id))
-    // The remaining entries are left for the next command.
+    // Stop if the reply is full. The next command reads the remaining entries.
     if (!deliveries.returnEntry(stream.entry.id, stream.entry.fields())) break
   }
   if (ids.length === 0 && consumer !== null && nowMs - consumer.seenMs < SEEN_PRECISION_MS) return null
@@ -247,12 +276,15 @@ function acknowledge(call: Call, group: Group): ErrorCode | null {
   return call.count === 0 ? null : deliveries.apply()
 }
 
-/** The part that `Claim` and `ClaimIdle` have in common. */
+/** The logic that XCLAIM and XAUTOCLAIM have in common. */
 class Claim extends Deliveries {
   readonly minIdleMs: number
   readonly options: number
   deliveredMs: number
-  /** The new number of deliveries. Negative: one more than before. */
+  /**
+   * The delivery count to set for claimed entries. If it is negative, their count is incremented
+   * instead.
+   */
   deliveries = UNKNOWN
   readonly #nowMs: number
 
@@ -265,7 +297,10 @@ class Claim extends Deliveries {
     this.#nowMs = nowMs
   }
 
-  /** A pending entry that the stream no longer has is removed. */
+  /**
+   * Claims one entry for the consumer, if it is eligible. If the stream no longer has the entry,
+   * removes it from the pending entries.
+   */
   take(id: Buffer, before: Pending | null): 'claimed' | 'deleted' | 'skipped' | 'too long' {
     if (!stream.find(id)) {
       this.change(id, before, null)

@@ -21,7 +21,7 @@ export interface Group {
   readonly name: Buffer
   readonly number: number
   lastId: Buffer
-  /** How many of all entries that were ever added come up to `lastId`. Can be `UNKNOWN`. */
+  /** The number of entries that were ever added to the stream up to `lastId`, or `UNKNOWN`. */
   entriesRead: number
   pending: number
 }
@@ -29,7 +29,9 @@ export interface Group {
 export interface Consumer {
   readonly name: Buffer
   readonly number: number
-  /** The times of its last attempt, and of the last one that got an entry (or `UNKNOWN`). */
+  /**
+   * When the consumer last tried to read or claim, and when it last got an entry (or `UNKNOWN`).
+   */
   seenMs: number
   activeMs: number
   pending: number
@@ -45,7 +47,10 @@ export interface Pending {
 }
 
 export const UNKNOWN = -1
-/** The size of both items of a pending entry. */
+/**
+ * The size of the two items that store a pending entry: one under its group, one under its
+ * consumer.
+ */
 export const PENDING_BYTES = 72
 
 const NUMBER_BYTES = 6
@@ -53,7 +58,7 @@ const value = new ByteWriter()
 const item = new ByteWriter()
 const reader = new ByteReader(NO_BYTES)
 
-/** At least the size of the items of a group or a consumer. */
+/** Returns an upper bound for the size of the items of a group or a consumer with this name. */
 export function bytesForName(name: Buffer): number {
   return 64 + 2 * name.length
 }
@@ -69,12 +74,12 @@ export class Groups {
     return this.#find(keyOf(Section.Group, null, name)) ? this.#readGroup() : null
   }
 
-  /** In the order of their names. */
+  /** Returns all groups in the order of their names. */
   all(): Group[] {
     return Array.from(this.#scan(keyOf(Section.Group, null)), () => this.#readGroup())
   }
 
-  /** `Stream.save` must follow. */
+  /** Creates a group. The caller must call `Stream.save` afterwards. */
   create(name: Buffer, lastId: Buffer, entriesRead: number): Group {
     const group = { name, number: this.#stream.nextNumber++, lastId, entriesRead, pending: 0 }
     this.#stream.groups++
@@ -87,7 +92,10 @@ export class Groups {
     this.#put(keyOf(Section.Group, null, name))
   }
 
-  /** `Stream.save` must follow. */
+  /**
+   * Removes a group with its consumers and pending entries. The caller must call `Stream.save`
+   * afterwards.
+   */
   destroy(group: Group): void {
     const consumers = this.consumersOf(group)
     for (const { number, pending } of consumers) {
@@ -104,20 +112,20 @@ export class Groups {
     return this.#find(keyOf(Section.Name, group.number, name)) ? this.consumer(this.#value().u48()) : null
   }
 
-  /** The consumer must exist. */
+  /** Returns the consumer with this number, which must exist. */
   consumer(number: number): Consumer {
     this.#seek(keyOf(Section.Consumer, number))
     const value = this.#value()
     return { number, seenMs: value.f64(), activeMs: value.f64(), pending: value.u32(), name: copyOfRest(value) }
   }
 
-  /** In the order of their names. */
+  /** Returns the consumers of a group in the order of their names. */
   consumersOf(group: Group): Consumer[] {
     const numbers = Array.from(this.#scan(keyOf(Section.Name, group.number)), () => this.#value().u48())
     return numbers.map((number) => this.consumer(number))
   }
 
-  /** `Stream.save` must follow. */
+  /** Creates a consumer. The caller must call `Stream.save` afterwards. */
   createConsumer(group: Group, name: Buffer, seenMs: number): Consumer {
     const consumer = { name, number: this.#stream.nextNumber++, seenMs, activeMs: UNKNOWN, pending: 0 }
     value.u48(consumer.number)
@@ -131,7 +139,7 @@ export class Groups {
     this.#put(keyOf(Section.Consumer, number))
   }
 
-  /** Also removes its pending entries. */
+  /** Removes a consumer and its pending entries. */
   deleteConsumer(group: Group, consumer: Consumer): void {
     for (const id of [...this.idsOf(consumer)]) this.#remove(keyOf(Section.Pending, group.number, id))
     this.#remove(keyOf(Section.Owned, consumer.number), consumer.pending)
@@ -145,7 +153,7 @@ export class Groups {
     return this.#find(keyOf(Section.Pending, group.number, id)) ? this.#readPending() : null
   }
 
-  /** The group must have a pending entry. */
+  /** Returns the pending entry with the highest ID. The group must have a pending entry. */
   lastPending(group: Group): Pending {
     this.#seek(keyOf(Section.Pending, group.number + 1))
     this.#stream.collection.items.previous()
@@ -157,7 +165,7 @@ export class Groups {
     for (const _ of this.#scan(keyOf(Section.Pending, group.number), from)) yield this.#readPending()
   }
 
-  /** Like `pendingOf`, for one consumer. */
+  /** Yields the IDs of one consumer's pending entries, from an ID on. */
   *idsOf({ number }: Consumer, from: Buffer = LOWEST_ID): Generator<Buffer, void, undefined> {
     for (const _ of this.#scan(keyOf(Section.Owned, number), from)) yield this.#idOfKey()
   }
@@ -205,14 +213,18 @@ export class Groups {
     return reader.over(buffer, items.valueStart, items.valueEnd)
   }
 
-  /** Stops at each item with this prefix, from the one whose key continues with `from`. */
+  /**
+   * Yields with the cursor at each item whose key has this prefix, starting at the key `prefix` +
+   * `from`.
+   */
   *#scan(prefix: Buffer, from: Buffer = NO_BYTES): Generator<void, void, undefined> {
     const { buffer, items } = this.#stream.collection
     let more = this.#seek(Buffer.concat([prefix, from]))
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
       yield
-      // `at` alone could also be the end of the leaf that lies before this one in memory.
+      // Restore the cursor if the caller has moved it. Comparing `at` alone is not enough: the end
+      // of the leaf before this one in memory has the same position.
       if (items.at !== at || items.keyStart !== keyStart) this.#seek(buffer.subarray(keyStart, keyEnd))
     }
   }
@@ -227,7 +239,7 @@ export class Groups {
     return this.#seek(key) && this.#stream.collection.items.hasKey(key, 0, key.length)
   }
 
-  /** Stores `value` under the key, and empties it. */
+  /** Stores the content of the shared writer `value` under the key, and resets that writer. */
   #put(key: Buffer): void {
     const { items } = this.#stream.collection
     writeString(item, key)

@@ -1,7 +1,7 @@
 /**
  * Node: consecutive entries of a stream in one item. As in Redis, they share the names of their
- * fields and the leading bytes of their IDs. The base ID of a node, which is in its key, is that of
- * the entry that has begun it.
+ * fields and the leading bytes of their IDs. The base ID of a node, which is in its key, is the ID
+ * of the first entry that was added to it.
  *
  *     node    u8 entries | u32 sum of `plainBytesOf` | string with the names, as strings | entries
  *     entry   u8 with two lengths | that many last bytes of the milliseconds and of the sequence
@@ -15,14 +15,17 @@ import { ByteWriter, compareBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
 import { contentStart, putUint32, StringReader, stringEnd, uint32At, writeString } from '../item-encoding.ts'
 
-/** The limits of Redis. Higher: less memory, but a search and a change of a node take longer. */
+/**
+ * The limits for one node, as in Redis. Higher: less memory, but searching and changing a node take
+ * longer.
+ */
 const MAX_ENTRIES = 100
 const MAX_BYTES = 4096
 
 const PLAIN_BYTES_AT = 1
 const NAMES_AT = 5
 const HALF_ID_BYTES = STREAM_ID_BYTES / 2
-/** The characters of numbers are `-`, `.`, `/` and the digits. */
+/** The range of the characters that are packed into 4 bits each: `-`, `.`, `/` and the digits. */
 const FIRST_NUMERAL = 0x2d
 const LAST_NUMERAL = 0x39
 const MAX_NUMBER_LENGTH = 32
@@ -32,21 +35,26 @@ const names = ByteWriter.scratch()
 const words = ByteWriter.scratch()
 const decoded = ByteWriter.scratch()
 
-/** About the size of an entry on its own. `fields` has names and values as strings. */
+/**
+ * Returns the plain size of an entry: about what it takes without the compression of a node.
+ * `fields` has its names and values as encoded strings.
+ */
 export function plainBytesOf(fields: Buffer): number {
   return STREAM_ID_BYTES + 8 + fields.length
 }
 
-/** The most by which an entry makes the items of a stream larger. */
+/**
+ * Returns an upper bound for the bytes that an entry with `fieldBytes` of fields adds to a stream.
+ */
 export function mostBytesOf(fieldBytes: number): number {
   return 48 + fieldBytes + (fieldBytes >>> 6)
 }
 
 /** A cursor over the entries of a node. It is valid until the collection changes. */
 export class StreamNode {
-  /** The ID of the present entry. */
+  /** The ID of the entry at the cursor. */
   readonly id: Buffer = Buffer.alloc(STREAM_ID_BYTES)
-  /** The position of the present entry. */
+  /** The position of the entry at the cursor in the buffer. */
   at = 0
   #buffer: Buffer = NO_BYTES
   #baseAt = 0
@@ -55,7 +63,7 @@ export class StreamNode {
   #wordsAt = 0
   #next = 0
   #hasNames = false
-  /** The position after the last `#readSize`. */
+  /** The position after the size field that `#readSize` has last read. */
   #afterSize = 0
 
   /** Moves before the first entry of the node in `buffer[start, end)`. */
@@ -87,7 +95,9 @@ export class StreamNode {
     return true
   }
 
-  /** Moves to the entry at an earlier value of `at`. */
+  /**
+   * Moves the cursor to the entry at position `at`, which must be an earlier value of `this.at`.
+   */
   moveTo(at: number): void {
     const { id } = this
     const buffer = this.#buffer
@@ -104,7 +114,10 @@ export class StreamNode {
     this.#next = this.#afterSize + (size >>> 1)
   }
 
-  /** The names and values of the present entry, as strings. Valid until the next call. */
+  /**
+   * Returns the names and values of the entry at the cursor, as encoded strings. The buffer is
+   * reused by the next call.
+   */
   fields(): Buffer {
     const buffer = this.#buffer
     let nameAt = contentStart(buffer, this.#start + NAMES_AT)
@@ -131,7 +144,10 @@ export class StreamNode {
     return decoded.view()
   }
 
-  /** Writes this node with a further entry. Returns false, and writes nothing, if it is full. */
+  /**
+   * Writes a copy of this node with one more entry to `node`. Returns false, and writes nothing, if
+   * this node is full.
+   */
   writeWith(node: ByteWriter, id: Buffer, fields: Buffer): boolean {
     const buffer = this.#buffer
     if (this.entries >= MAX_ENTRIES || this.#end - this.#start >= MAX_BYTES || fields.length >= MAX_BYTES) return false
@@ -145,8 +161,8 @@ export class StreamNode {
   }
 
   /**
-   * Writes this node without `count` entries from the present one on, which must exist. Returns
-   * their plain size.
+   * Writes a copy of this node to `node`, without the `count` entries from the cursor on, which
+   * must exist. Returns the sum of their `plainBytesOf`.
    */
   writeWithout(node: ByteWriter, count: number): number {
     const { at } = this

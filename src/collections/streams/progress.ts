@@ -1,6 +1,7 @@
 /**
  * Progress: how far a group has read, in numbers of entries. The rules are those of Redis
- * (`t_stream.c`). They count nothing, so a number is `UNKNOWN` if deleted entries may affect it.
+ * (`t_stream.c`). They never count entries one by one, so a number is `UNKNOWN` if deleted entries
+ * may affect it.
  */
 import { type Group, UNKNOWN } from './groups.ts'
 import { compareIds, LOWEST_ID, type Stream } from './stream.ts'
@@ -10,19 +11,19 @@ export class Progress {
   readonly firstId: Buffer
   readonly #stream: Stream
 
-  /** Moves the cursor of the stream. */
+  /** Reads the first ID of the stream, which moves its cursor. */
   constructor(stream: Stream) {
     this.#stream = stream
     this.firstId = stream.first() ? Buffer.from(stream.entry.id) : LOWEST_ID
   }
 
-  /** The group reads its next entry. */
+  /** Updates the position and the read count of a group that has read the entry `id`. */
   advance(group: Group, id: Buffer): void {
     group.entriesRead = this.#isCounted(group) ? group.entriesRead + 1 : this.entriesUpTo(id)
     group.lastId = id
   }
 
-  /** The number of entries that the group has not read. */
+  /** Returns the number of entries that the group has not read, or `UNKNOWN`. */
   lagOf(group: Group): number {
     const { entriesAdded, length } = this.#stream
     if (length === 0) return 0
@@ -30,7 +31,10 @@ export class Progress {
     return read === UNKNOWN ? UNKNOWN : entriesAdded - read
   }
 
-  /** Whether the group knows what it has read, and no later entry was deleted or trimmed. */
+  /**
+   * Whether the group's `entriesRead` is reliable: it is known, and no entry after the group's
+   * position was deleted or trimmed.
+   */
   #isCounted({ entriesRead, lastId }: Group): boolean {
     if (entriesRead === UNKNOWN || compareIds(lastId, this.firstId) < 0) return false
     return compareIds(this.#stream.maxDeletedId, lastId) < 0

@@ -21,11 +21,12 @@ export const Section = codes('Section', { Head: 0, Group: 1, Name: 2, Consumer: 
 export type Section = CodeOf<typeof Section>
 
 /**
- * The limit for the plain sizes of all entries. Replies and exports repeat the names in each entry,
- * and must fit into a message. The margin is for the nodes, so this limit is reached first.
+ * The limit for the uncompressed size of all entries of a stream. Replies and exports repeat the
+ * field names in each entry, and must fit into a message. The margin covers the overhead of nodes,
+ * so this limit is reached before that of the collection.
  */
 export const MAX_PLAIN_BYTES: number = MAX_COLLECTION_BYTES - 2 * 1024 * 1024
-/** At least the size of the head as an item. */
+/** An upper bound for the size of the head, the item with the counters of a stream. */
 export const HEAD_BYTES = 64
 export const LOWEST_ID: Buffer = Buffer.alloc(STREAM_ID_BYTES)
 
@@ -37,9 +38,9 @@ const value = ByteWriter.scratch()
 const item = ByteWriter.scratch()
 
 export class Stream {
-  /** At the present entry. */
+  /** The cursor at the current entry. */
   readonly entry: StreamNode = new StreamNode()
-  /** The highest ID so far. */
+  /** The highest ID that the stream has ever had. */
   readonly lastId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
   /** The highest ID that was deleted, other than by a trim. */
   readonly maxDeletedId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
@@ -47,7 +48,7 @@ export class Stream {
   length = 0
   plainBytes = 0
   groups = 0
-  /** For the next group or consumer. */
+  /** The number that the next new group or consumer gets. */
   nextNumber = 0
   collection!: Collection
 
@@ -66,7 +67,7 @@ export class Stream {
     return this
   }
 
-  /** Writes the head. */
+  /** Writes the IDs and counters of this object to the head, the first item of the collection. */
   save(): void {
     const { items } = this.collection
     value.reset()
@@ -77,7 +78,7 @@ export class Stream {
     else items.insert(item.buffer, 0, item.length)
   }
 
-  /** O(leaves). Moves the cursor. */
+  /** The number of nodes that hold the entries. Moves the cursor. O(leaves). */
   get nodes(): number {
     return this.first() ? this.collection.length - this.collection.items.index : 0
   }
@@ -106,7 +107,10 @@ export class Stream {
     return this.entry.next() || (this.#nextNode() && this.entry.next())
   }
 
-  /** Moves from the last entry up to `id` towards the first one, while `visit` returns true. */
+  /**
+   * Moves the cursor backwards, starting at the last entry whose ID is at most `id`. Calls `visit`
+   * at each entry until it returns false.
+   */
   visitBackwards(id: Buffer, visit: () => boolean): void {
     const { entry } = this
     for (let more = this.#seekNode(id); more; more = this.collection.items.previous() && this.#openNode()) {
@@ -139,7 +143,7 @@ export class Stream {
     this.plainBytes += plainBytesOf(fields)
   }
 
-  /** Removes the present entry. */
+  /** Removes the entry at the cursor. */
   remove(): void {
     if (compareIds(this.entry.id, this.maxDeletedId) > 0) this.entry.id.copy(this.maxDeletedId)
     if (this.entry.entries > 1) this.#removeInNode(1)
@@ -150,7 +154,10 @@ export class Stream {
     }
   }
 
-  /** What `removeFirst` would free: bytes of the items at least, and the plain size. */
+  /**
+   * Returns what `removeFirst(count)` would free: a lower bound for the stored bytes, and the
+   * uncompressed size of the entries.
+   */
   sizeOfFirst(count: number): { readonly bytes: number; readonly plainBytes: number } {
     const { entry } = this
     const { rest, bytes, plainBytes } = this.#skipNodes(count)
@@ -175,7 +182,10 @@ export class Stream {
     if (rest > 0 && this.first()) this.#removeInNode(rest)
   }
 
-  /** Moves behind the nodes that are wholly among the first `count` entries, and sums them up. */
+  /**
+   * Moves the cursor past the nodes that lie completely within the first `count` entries. Returns
+   * their number and sizes, and in `rest` how many of these entries are left.
+   */
   #skipNodes(count: number): { nodes: number; rest: number; bytes: number; plainBytes: number } {
     const { entry } = this
     const sum = { nodes: 0, rest: count, bytes: 0, plainBytes: 0 }
@@ -203,7 +213,10 @@ export class Stream {
     items.replace(item.buffer, 0, item.length)
   }
 
-  /** Opens the last node whose base ID is at most `id`. Else moves to the item before all nodes. */
+  /**
+   * Opens the last node whose base ID is at most `id`. If there is none, moves to the item before
+   * all nodes and returns false.
+   */
   #seekNode(id: Buffer): boolean {
     const { buffer, items } = this.collection
     id.copy(nodeKey, 1)
@@ -231,7 +244,7 @@ export function compareIds(one: Buffer, other: Buffer): number {
   return compareBytes(one, 0, STREAM_ID_BYTES, other, 0, STREAM_ID_BYTES)
 }
 
-/** Makes `item` the key with `value`. */
+/** Encodes `key` and the content of the shared writer `value` into the shared writer `item`. */
 function encodeItem(key: Buffer): void {
   item.reset()
   writeString(item, key)
