@@ -10,8 +10,8 @@
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
  * All files together need up to three times the size of the data, plus 64 MiB.
  *
- * If the disk fails, or is slower than the changes for too long, the log gives up what is not
- * written and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
+ * If the disk fails, or is slower than the changes for too long, the log drops the unwritten
+ * changes and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
  * snapshot is complete, the files have a gap. An empty file marks it, so that a start does not load
  * outdated values. With `always`, no write is acknowledged after a gap, so the files stay valid.
  */
@@ -36,14 +36,21 @@ export type SyncMode = 'always' | 'everysec' | 'no'
 /** A batch below `BATCH_BYTES` is written after this time. */
 const WRITE_MS = 20
 const SYNC_MS = 1000
-/** Changes that wait for the disk. Above this, the log begins again with a snapshot. */
+/**
+ * The limit for changes that wait to be written. Above it, the log drops them and starts over with
+ * a snapshot.
+ */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
 /**
- * The same for a large value, plus the memory that the store leaves free. Large values need the
- * rest of the memory margin on their way through the member.
+ * The limit for waiting changes when a record of at least `MIN_POOLED_BYTES` is added. The store's
+ * free memory is added to it. This limit is lower because such values also take memory on their way
+ * through the member.
  */
 const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
-/** A log is replaced when it is larger than this and than a part of the last snapshot. */
+/**
+ * A log is replaced by a snapshot when it exceeds both this size and `LOG_SHARE` of the last
+ * snapshot.
+ */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 const RETRY_MS = 10_000
@@ -58,7 +65,7 @@ export interface DiskLogParts extends SnapshotParts {
 }
 
 export interface DiskLogStats {
-  /** Time since everything was last on disk, in ms. 0 if nothing waits. */
+  /** The time for which changes have been waiting to reach the disk. 0 if none are waiting. */
   readonly behindMs: number
   /** Size of the changes that are not written yet. */
   readonly behindBytes: number
@@ -71,11 +78,14 @@ export interface DiskLogStats {
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
   readonly isWritingSnapshot: boolean
-  /** Changes are in memory only, until the next snapshot is complete. */
+  /**
+   * Whether writing has failed. Some changes are then only in memory until the next snapshot is
+   * complete.
+   */
   readonly hasFailed: boolean
 }
 
-/** A response that waits until the first `changes` are synced. */
+/** A response that waits until the log has synced this number of `changes`. */
 interface Waiter {
   readonly changes: number
   readonly timer: Timer
@@ -91,38 +101,56 @@ export class DiskLog implements StoreLog {
   changes = 0
   readonly #parts: DiskLogParts
   readonly #folder: LogFolder
-  /** The file of new changes. `null` before the first one is created, and after a failure. */
+  /**
+   * The log file that gets new changes. `null` before the first one is created, and after a
+   * failure.
+   */
   #file: DiskFile | null = null
-  /** The number of the last log that was begun, and of the last attempt. */
+  /**
+   * The number of the last log file that was put to use, and of the last one whose creation was
+   * tried.
+   */
   #number: number
   #triedNumber: number
-  /** False after a failure, until a new log begins. Its snapshot has the changes of that time. */
+  /**
+   * Whether changes are collected for writing. False from a failure until a new log begins, whose
+   * snapshot covers the changes in between.
+   */
   #collects = true
-  /** The last log after which changes are missing. `null`: the files have no gap. */
+  /**
+   * The number of the last log file after which changes are missing, or `null` if the files have no
+   * gap.
+   */
   #gapAfter: number | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
-  /** The next log. The current one is written until the next one is created. */
+  /** The next log file. Changes go to the current file until this one has been created. */
   #next: DiskFile | 'creating' | null = null
-  /** A batch is being written, or the current log is being ended. */
+  /** True while a batch is being written, or the log is switching to the next file. */
   #isBusy = false
-  /** Syncs in progress beside that. */
+  /** The number of syncs in progress. A sync can overlap with the write of a batch. */
   #syncs = 0
   /** How many of the `changes` are written, and synced. */
   #writtenChanges = 0
   #syncedChanges = 0
-  /** A batch was written after the last sync began. */
+  /** Whether a batch was written after the last sync began. */
   #hasUnsyncedBytes = false
   #unsyncedSinceMs: number | null = null
-  /** In the order of their changes. */
+  /** The responses that wait for a sync, oldest first. */
   readonly #waiters = new Set<Waiter>()
-  /** The writes of one turn share a sync. */
+  /**
+   * Calls `#proceed` at the end of this turn of the event loop, so that all writes of the turn
+   * share one sync.
+   */
   readonly #proceedSoon: () => void
   #timer: Timer | null = null
-  /** A new log and a snapshot. `running` ends with the snapshot. */
+  /**
+   * The state of replacing the files by a new log and a snapshot. It is `running` until the
+   * snapshot has ended.
+   */
   #rewrite: 'none' | 'due' | 'running' = 'none'
   #snapshot: Snapshot | null = null
-  /** The callback of a `syncAll` that has not begun. */
+  /** The callback of a `syncAll` that is waiting for the current step to end. */
   #allSynced: DiskDone | null = null
   /** When to try again after a failure, by `Clock.now`. */
   #retryMs: number | null = null
@@ -155,7 +183,9 @@ export class DiskLog implements StoreLog {
     return this.#logBytes + this.#waitingBytes
   }
 
-  /** Includes the batch that is being written. */
+  /**
+   * The size of the changes that are not written yet, including the batch that is being written.
+   */
   get #waitingBytes(): number {
     return this.#batch.bytes + this.#spare.bytes
   }
@@ -230,15 +260,20 @@ export class DiskLog implements StoreLog {
     this.#proceedSoon()
   }
 
-  /** For the snapshot: writes and syncs the changes so far. */
+  /**
+   * Writes and syncs all changes so far. A snapshot calls this before it replaces the older files.
+   */
   syncAll(done: DiskDone): void {
     this.#allSynced = done
-    // A failed log does not wait for its last write.
+    // If the log has failed, do not wait for its last write, which may be stalled.
     if (this.#file === null) this.#writeAndSync(done)
     else this.#proceed()
   }
 
-  /** Begins a new log, and writes a snapshot of the store. False if one is being written. */
+  /**
+   * Begins a new log, and writes a snapshot of the store. Returns false if a snapshot is already
+   * being written, or the log is closing.
+   */
   rewrite(): boolean {
     if (this.#rewrite !== 'none' || this.#closing !== null || this.#isClosed) return false
     this.#rewrite = 'due'
@@ -247,8 +282,8 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Writes and syncs everything, then ends. If the files have a gap, a last snapshot is tried.
-   * `isComplete`: the files have every change.
+   * Writes and syncs everything, then closes the log. If the files have a gap, tries a last
+   * snapshot. `isComplete` tells `done` whether the files have every change.
    */
   close(done: (isComplete: boolean) => void): void {
     if (this.#isClosed) {
@@ -259,7 +294,7 @@ export class DiskLog implements StoreLog {
     this.#proceed()
   }
 
-  /** Another process has the folder, so no file may be changed any more. */
+  /** Stops all writing, because another process has taken the data directory. */
   abandon(): void {
     if (this.#isClosed) return
     this.#failuresTotal++
@@ -269,7 +304,11 @@ export class DiskLog implements StoreLog {
     this.#end(false)
   }
 
-  /** A unit may be large by itself. With `always`, a gap would fail the writes that wait. */
+  /**
+   * Whether the backlog has room for another large record. Atomic units are exempt, because one
+   * alone may exceed this limit. So is the mode `always`, in which dropping the backlog would fail
+   * the waiting writes.
+   */
   #hasRoomForPooled(waitingBytes: number): boolean {
     const { store } = this.#parts
     if (waitingBytes <= MAX_WAITING_BYTES_IF_POOLED || store.unit.isOpen || this.syncsWrites) return true
@@ -305,7 +344,7 @@ export class DiskLog implements StoreLog {
     })
   }
 
-  /** Takes the next step, unless one is in progress. */
+  /** Starts the most urgent disk operation of the log, unless one is in progress. */
   readonly #proceed = (): void => {
     if (this.#isBusy || this.#isClosed) return
     if (this.#rewrite === 'due') this.#beginLog()
@@ -324,7 +363,8 @@ export class DiskLog implements StoreLog {
 
   #writeAndSync(done: DiskDone): void {
     const file = this.#file
-    // Only `always` loads the snapshot of a failed log, because it marks no gap.
+    // If the log has failed in the mode `always`, the snapshot must fail too. That mode marks no
+    // gap, so recovery would load the snapshot without its log.
     const end = (): void => done(this.#file === null && this.syncsWrites ? new Error(NO_LOG) : null)
     const sync = (): void => (this.#file === null ? end() : this.#sync(this.#file, end))
     this.#allSynced = null
@@ -348,7 +388,8 @@ export class DiskLog implements StoreLog {
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
     }
-    // Urgent, because changes take memory while syncs and deletions have the other threads.
+    // The write is urgent: it must not queue behind syncs and deletions, because waiting changes
+    // take memory.
     file.write(batch.finish(), written, true)
   }
 
@@ -370,7 +411,8 @@ export class DiskLog implements StoreLog {
     this.#hasUnsyncedBytes = false
     file.sync((error) => {
       this.#syncs--
-      // Also if a later log has begun, which is of no use without this one.
+      // A failed sync is a failure even if a later log has begun, because recovery needs this file
+      // too.
       if (error !== null) this.#failed(error)
       else if (file === this.#file) {
         this.#unsyncedSinceMs = isAll && bytes === this.bytes ? null : startedMs
@@ -411,7 +453,8 @@ export class DiskLog implements StoreLog {
     this.#next = 'creating'
     if (this.#gapAfter === null || this.syncsWrites) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
-    // Not at once: an atomic unit may be open.
+    // Proceed only at the end of the turn, because an atomic unit may be open, and a batch must not
+    // split it.
     this.#proceedSoon()
   }
 
@@ -423,8 +466,9 @@ export class DiskLog implements StoreLog {
     }
     this.#next = null
     this.#isBusy = true
-    // A delta in the new log is of no use without the end of the old one, but the rest of its unit
-    // would count. With `no`, this sync could take longer than changes can wait.
+    // Sync the old log before the new one is used. If its end were lost, recovery would skip a
+    // delta that depends on it, but apply the rest of that delta's atomic unit. The mode `no` skips
+    // this sync, which could take longer than changes can wait.
     if (this.#file !== null && this.#gapAfter === null && this.#parts.sync === 'everysec')
       this.#sync(this.#file, change)
     else change()
@@ -432,7 +476,7 @@ export class DiskLog implements StoreLog {
 
   #useLog(file: DiskFile, number: number): void {
     const old = this.#file
-    // It is needed until the snapshot is complete.
+    // Sync the old log before closing it, because recovery needs it until the snapshot is complete.
     if (old !== null && this.#hasUnsyncedBytes) this.#sync(old, () => old.close())
     else old?.close()
     this.#file = file
@@ -450,7 +494,10 @@ export class DiskLog implements StoreLog {
     this.#snapshot = snapshot
   }
 
-  /** `changes`: their number when the snapshot began. */
+  /**
+   * Records a completed snapshot, and removes the files that it replaces. `changes` is the number
+   * of changes when the snapshot began.
+   */
   #snapshotWritten({ bytes }: Snapshot, number: number, changes: number): void {
     const { clock, logger } = this.#parts
     this.#rewrite = 'none'
@@ -463,14 +510,20 @@ export class DiskLog implements StoreLog {
     this.#folder.removeBelow(number)
   }
 
-  /** A log that works goes on, so that the files stay complete. */
+  /**
+   * Handles a failure to create a log or a snapshot. If the current log still works, it stays in
+   * use, so the files stay complete.
+   */
   #rewriteFailed(error: Error): void {
     this.#rewrite = 'none'
     if (this.#file === null) this.#failed(error)
     else this.#retryLater(error, 'no snapshot was written: trying again')
   }
 
-  /** Gives up the log. A snapshot continues, because it still replaces the older files. */
+  /**
+   * Closes the log after a failure, and drops its unwritten changes. A snapshot in progress
+   * continues, because it still replaces the older files.
+   */
   #failed(error: Error): void {
     if (this.#isClosed) return
     this.#retryLater(error, 'changes are not written to disk: trying again with a snapshot')
@@ -492,7 +545,7 @@ export class DiskLog implements StoreLog {
     this.#gapAfter = this.#number
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
     this.#markGap()
-    // The store may be in the middle of a change.
+    // Fail the waiting responses later, because the store may be in the middle of a change.
     this.#parts.clock.soon(() => {
       for (const waiter of this.#waiters) this.#answer(waiter, false)
     })
@@ -513,7 +566,10 @@ export class DiskLog implements StoreLog {
     clock.after(SYNC_MS, () => this.#tick())
   }
 
-  /** The next step of a stop. All batches are written. */
+  /**
+   * Takes the next step of closing after all batches are written: a last sync, a last snapshot if
+   * there is a gap, or the end.
+   */
   #finishClosing(closing: { mayRetry: boolean }): void {
     if (this.#syncs > 0 || this.#next !== null || (this.#gapAfter !== null && this.#snapshot !== null)) return
     if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)

@@ -10,30 +10,34 @@ import { join } from 'node:path'
 
 export type DiskDone = (error: Error | null) => void
 export type DiskResult<T> = (result: T | Error) => void
-/** In bytes, by name. */
+/** The sizes of files in bytes, by file name. */
 export type FileSizes = ReadonlyMap<string, number>
 
 export interface DiskFile {
   /**
-   * Appends the parts, which must not change before `done`. One write at a time. An urgent write
-   * waits for no other call. The whole disk may have only one of them at a time.
+   * Appends the parts, which must not change before `done`. A file may have only one write at a
+   * time. An urgent write bypasses the queue of other disk calls, and only one may be in progress
+   * on the whole disk.
    */
   write(parts: readonly Buffer[], done: DiskDone, isUrgent?: boolean): void
   /** Makes sure that all written bytes survive a power cut. */
   sync(done: DiskDone): void
-  /** After the operations in progress. */
+  /** Closes the file after the operations in progress have ended. */
   close(): void
 }
 
 export interface Disk {
   list(done: DiskResult<FileSizes>): void
-  /** The name survives a power cut. Leaves no file if the header cannot be written. */
+  /**
+   * Creates a file with a header, and syncs the folder so that the name survives a power cut.
+   * Leaves no file if the header cannot be written.
+   */
   create(name: string, header: Buffer, done: DiskResult<DiskFile>): void
   /** Reads from `position` on. The result is the number of bytes, and 0 at the end of the file. */
   read(name: string, position: number, into: Buffer, done: DiskResult<number>): void
-  /** The new name survives a power cut. */
+  /** Renames a file, and syncs the folder so that the new name survives a power cut. */
   rename(from: string, to: string, done: DiskDone): void
-  /** A missing file is no error. */
+  /** Deletes a file. A missing file is no error. */
   remove(name: string, done: DiskDone): void
   freeBytes(done: DiskResult<number>): void
 }
@@ -49,7 +53,10 @@ export class FolderDisk implements Disk {
     this.path = path
   }
 
-  /** Runs `calls` when a thread is free. They must use the folder one after the other. */
+  /**
+   * Runs `calls` when fewer than `MAX_THREADS` others are running. `calls` must make only one file
+   * system call at a time.
+   */
   async use<T>(calls: () => Promise<T>): Promise<T> {
     if (this.#running < MAX_THREADS) this.#running++
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -67,7 +74,7 @@ export class FolderDisk implements Disk {
       const sizes = new Map<string, number>()
       for (const name of await readdir(this.path)) {
         const found = await stat(join(this.path, name)).catch(unlessMissing)
-        // A link to a missing file counts, so that it is not mistaken for an empty folder.
+        // List a broken symbolic link too, so that the folder is not mistaken for an empty one.
         sizes.set(name, found?.size ?? 0)
       }
       return sizes
@@ -110,7 +117,10 @@ export class FolderDisk implements Disk {
     this.#run(done, () => statfs(this.path).then(({ bavail, bsize }) => bavail * bsize))
   }
 
-  /** A handle closes after its calls in progress, and these have come earlier in the queue. */
+  /**
+   * Wraps a file handle. Closing is safe at any time: it is queued behind the earlier calls, and
+   * Node waits for those in progress.
+   */
   #fileOf(handle: FileHandle): DiskFile {
     return {
       write: (parts, done, isUrgent = false) => {
@@ -136,13 +146,16 @@ export class FolderDisk implements Disk {
   }
 }
 
-/** For `catch`: a missing file gives `null`. */
+/** A `catch` handler that returns `null` for a missing file, and rethrows other errors. */
 export function unlessMissing(error: NodeJS.ErrnoException): null {
   if (error.code === 'ENOENT') return null
   throw error
 }
 
-/** A write can end early, as on a full volume. The next one then reports the reason. */
+/**
+ * Writes all parts. A write can be partial, for example on a full volume, and the next one then
+ * throws the reason.
+ */
 async function append(handle: FileHandle, parts: readonly Buffer[]): Promise<void> {
   for (let rest = parts; rest.length > 0; ) rest = withoutFirst(rest, (await handle.writev(rest)).bytesWritten)
 }

@@ -11,18 +11,18 @@ export type FileKind = 'snapshot' | 'log' | 'gap'
 
 export const KEPT = '.kept'
 
-/** The number of a file of this kind, or -1. */
+/** Returns the number in a file name such as `log-12`, or -1 if the file is not of this kind. */
 export function numberOf(file: string, kind: FileKind): number {
   const [, number] = new RegExp(`^${kind}-(\\d+)$`).exec(file) ?? []
   return number === undefined ? -1 : Number(number)
 }
 
-/** The number of a file of any kind, or -1. */
+/** Returns the number in the name of a log, snapshot or gap file, or -1 for any other name. */
 export function fileNumberOf(file: string): number {
   return Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'), numberOf(file, 'gap'))
 }
 
-/** The number of a file, kept or not, or -1. */
+/** Like `fileNumberOf`, but also accepts names with the ending `.kept`. */
 export function anyNumberOf(file: string): number {
   return fileNumberOf(file.endsWith(KEPT) ? file.slice(0, -KEPT.length) : file)
 }

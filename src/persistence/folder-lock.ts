@@ -1,9 +1,9 @@
 /**
  * Folder lock: keeps a second process from using the same data.
  *
- * The file `lock` names the process. If this process can see that one, the lock counts while it
- * runs. Another machine or container can share the volume. Its lock counts while it is renewed,
- * which takes some seconds to find out.
+ * The file `lock` names the process that holds it. If that process is visible from here, the lock
+ * is valid while the process runs. A process on another machine or in another container is not
+ * visible. Its lock is valid while it is renewed, which takes some seconds to find out.
  *
  * A process that was paused for that long can lose its lock. Each renewal checks this.
  */
@@ -20,9 +20,12 @@ const ABANDONED_MS = 6000
 interface Owner {
   readonly host: string
   readonly pid: number
-  /** Where `pid` is valid: the boot of the machine, and the namespace. Only known on Linux. */
+  /** The boot ID and PID namespace in which `pid` is valid. Empty except on Linux. */
   readonly scope: string
-  /** In the format of the operating system. Empty if it does not tell. */
+  /**
+   * The start time of the process, which detects a reused `pid`. Empty if the operating system does
+   * not report it.
+   */
   readonly started: string
 }
 
@@ -31,7 +34,7 @@ export class FolderLock {
   onLost: () => void = () => {}
   readonly #disk: FolderDisk
   readonly #clock: Clock
-  /** Stays open, so that no other file gets its inode. */
+  /** The lock file. It stays open, so that no other file can get its inode number. */
   #handle: FileHandle
   #timer: Timer | null = null
   #renewal: Promise<void> = Promise.resolve()
@@ -44,7 +47,7 @@ export class FolderLock {
     this.#renewLater()
   }
 
-  /** Rejects if another process holds the lock. */
+  /** Locks the folder. Rejects if another process holds the lock. */
   static async take(disk: FolderDisk, clock: Clock): Promise<FolderLock> {
     const file = fileOf(disk)
     const found = await stateOf(file)
@@ -59,7 +62,10 @@ export class FolderLock {
     return new FolderLock(disk, clock, handle)
   }
 
-  /** Never rejects: a lock that stays is abandoned. */
+  /**
+   * Releases the lock. Never rejects, because the next process takes over a lock file that was left
+   * behind.
+   */
   async release(): Promise<void> {
     this.#isReleased = true
     this.#timer?.cancel()
@@ -75,13 +81,16 @@ export class FolderLock {
     this.#timer = this.#clock.after(RENEW_MS, () => {
       this.#renewal = this.#disk
         .use(() => this.#renew())
-        // The disk fails, which the log reports.
+        // Keep the lock after a disk error. The disk log reports such failures.
         .catch(() => true)
         .then((isHeld) => (isHeld ? this.#renewLater() : this.onLost()))
     })
   }
 
-  /** Returns false if the lock is lost. */
+  /**
+   * Updates the time of the lock file, and recreates the file if it was deleted. Returns false if
+   * another process has the lock.
+   */
   async #renew(): Promise<boolean> {
     const holder = await this.#holder()
     if (holder === 'other') return false
@@ -122,7 +131,8 @@ async function create(file: string): Promise<FileHandle> {
   try {
     await handle.writeFile(JSON.stringify(self))
   } catch {
-    // On a full volume, the member serves from memory. The file is empty, and still renewed.
+    // Ignore a full volume, because the member can still serve from memory. The empty lock file
+    // works as long as it is renewed.
   }
   return handle
 }
@@ -136,12 +146,15 @@ async function readOwner(file: string): Promise<Owner | null> {
   try {
     return JSON.parse(await readFile(file, 'utf8')) as Owner
   } catch {
-    // Its process has not written it yet, or could not.
+    // The owner has not written the lock file yet, or could not write it.
     return null
   }
 }
 
-/** `null` if it cannot be told, because the process is in another container, for example. */
+/**
+ * Whether the owner of a lock is still running. Returns `null` if that is unknown, for example for
+ * a process in another container.
+ */
 async function isRunning(owner: Owner | null): Promise<boolean | null> {
   if (owner === null || owner.host !== hostname() || owner.scope !== (await ownScope())) return null
   try {
@@ -152,7 +165,10 @@ async function isRunning(owner: Owner | null): Promise<boolean | null> {
   return owner.started !== '' && (await startOf(owner.pid)) === owner.started ? true : null
 }
 
-/** Changes when the file is renewed or replaced. `null` if there is none. */
+/**
+ * Returns a string that changes when the lock file is renewed or replaced, or `null` if there is no
+ * file.
+ */
 async function stateOf(file: string): Promise<string | null> {
   const found = await stat(file).catch(unlessMissing)
   return found === null ? null : `${found.ino} ${found.mtimeMs}`

@@ -2,7 +2,8 @@
  * Persistence: keeps the entries of one member on disk, so that they survive a restart.
  *
  * A member that finds other members with its slots gets them from there, like a member without a
- * disk. Its own entries count if no member serves a slot, for example after all were stopped.
+ * disk. The entries from its disk are used only if no member serves a slot, for example after all
+ * were stopped.
  */
 import { mkdir } from 'node:fs/promises'
 import type { Clock } from '../lib/clock.ts'

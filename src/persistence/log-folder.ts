@@ -11,18 +11,18 @@ import { anyNumberOf, fileNumberOf, KEPT, numberOf } from './file-names.ts'
 type Task = (done: () => void) => void
 
 export class LogFolder {
-  /** The last measurement. */
+  /** The free space of the volume at the last measurement. */
   freeBytes = 0
   readonly #disk: Disk
   readonly #logger: Logger
   readonly #kept: ReadonlySet<string>
-  /** By kind. The first one is in progress. */
+  /** The queue of tasks, with at most one of each kind. The first task is in progress. */
   readonly #tasks = new Map<string, Task>()
   #markedGap = -1
   #isAbandoned = false
   #isClosed = false
 
-  /** `kept`: files that are renamed instead of removed. */
+  /** `kept` names the files that are renamed instead of removed when a snapshot replaces them. */
   constructor(disk: Disk, logger: Logger, kept: ReadonlySet<string>) {
     this.#disk = disk
     this.#logger = logger
@@ -33,7 +33,10 @@ export class LogFolder {
     this.#add('measure', (done) => this.#measure(done))
   }
 
-  /** Notes that changes are missing after this log. The file is empty, so it needs no space. */
+  /**
+   * Creates the marker file that says that changes are missing after this log. The file is empty,
+   * so it needs no free space.
+   */
   markGap(number: number): void {
     if (this.#markedGap === number) return
     this.#add(`gap ${number}`, (done) =>
@@ -45,7 +48,7 @@ export class LogFolder {
     )
   }
 
-  /** The snapshot with this number is complete. */
+  /** Removes the files that the completed snapshot with this number replaces. */
   removeBelow(number: number): void {
     const isReplaced = (name: string): boolean => fileNumberOf(name) >= 0 && fileNumberOf(name) < number
     const remove = (name: string, done: () => void): void =>
@@ -56,8 +59,9 @@ export class LogFolder {
   }
 
   /**
-   * For outdated files only. Removes them if they leave no room for a snapshot of this size. The
-   * marks stay, in case a file cannot be removed.
+   * Removes the existing logs and snapshots if that makes room for a snapshot of `bytes`, and then
+   * calls `then`. Call this only if a gap has made these files outdated. The gap markers stay, in
+   * case a file cannot be removed.
    */
   makeRoom(bytes: number, then: () => void): void {
     const remove = (sizes: FileSizes, done: () => void): void => {
@@ -78,12 +82,12 @@ export class LogFolder {
     })
   }
 
-  /** Changes no more files. */
+  /** Stops changing files, because another process has taken the folder. */
   abandon(): void {
     this.#isAbandoned = true
   }
 
-  /** Calls `closed` after the tasks so far, and accepts no others. */
+  /** Calls `closed` after the queued tasks, and accepts no further ones. */
   close(closed: () => void): void {
     this.#add('close', closed)
     this.#isClosed = true
@@ -110,7 +114,9 @@ export class LogFolder {
     })
   }
 
-  /** Without a list, the files stay until the next snapshot. */
+  /**
+   * Lists the files. An error gives an empty list, so old files then stay until the next snapshot.
+   */
   #list(done: (sizes: FileSizes) => void): void {
     this.#disk.list((sizes) => done(sizes instanceof Error ? new Map() : sizes))
   }

@@ -45,14 +45,17 @@ const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 16
 const HEADER_CRC_AT = 12
-/** A batch of this size is written at once. */
+/** A batch that reaches this size is written without waiting for more records. */
 export const BATCH_BYTES = 256 * 1024
 
-/** Which member wrote a file. A member without a cluster has an empty name. */
+/** The member that wrote a file. A member without a cluster has an empty name. */
 export interface Owner {
   readonly clusterId: string
   readonly name: string
-  /** A bit for each database. They decide the slots of entries. Default: 0. */
+  /**
+   * A bit mask of the databases that are not sharded, which determines the slots of entries.
+   * Default: 0.
+   */
   readonly unshardedDatabases?: number
 }
 
@@ -66,7 +69,10 @@ export function fileHeader({ clusterId, name, unshardedDatabases = 0 }: Owner): 
     .toBuffer()
 }
 
-/** Returns `null` if the header is damaged. Throws an `Error` for another version. */
+/**
+ * Reads the header of a file. Returns `null` if it is damaged. Throws an `Error` for another format
+ * version.
+ */
 export function readFileHeader(reader: ByteReader, file: string): Owner | null {
   try {
     if (reader.raw(MAGIC.length).toString() !== MAGIC) return null
@@ -94,7 +100,7 @@ export class BatchWriter {
   readonly #parts: { readonly buffer: Buffer; readonly length: number }[] = []
   #partsBytes = 0
   #partsCrc = 0
-  /** The records after the parts. */
+  /** The newest records, which have not been moved to `#parts` yet. */
   readonly #writer = new ByteWriter(64 * 1024)
 
   /** Size of the records. */
@@ -141,7 +147,7 @@ export class BatchWriter {
       .block(record)
   }
 
-  /** The whole batch, valid until `reset`. */
+  /** Returns the header and the records of the batch as buffers, which are valid until `reset`. */
   finish(): Buffer[] {
     const header = this.#header
     const last = this.#writer.view()

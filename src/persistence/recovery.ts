@@ -3,7 +3,8 @@
  *
  * The last complete snapshot comes first, then the logs that were begun with it or later. A file
  * that was cut at any byte loses only what was not written completely. A damaged batch is skipped.
- * The next one is searched by its mark only after a damaged header: a value may look like a batch.
+ * Recovery searches for the mark of the next batch only if the header is damaged, because a value
+ * may look like a batch.
  *
  * If changes are missing elsewhere than at the end of a log, any earlier entry may have been
  * replaced or deleted. So only what follows a damaged part of a log, or a marked gap, is loaded.
@@ -13,7 +14,8 @@
  * not help either, the recovery fails: the next snapshot would lack the entries.
  *
  * Expired entries make room first, but a later delta may have extended the expiry of one. If a
- * delta then finds no entry, the files are read again, and the time of each record decides.
+ * delta then finds no entry, the files are read again, and expiry is judged by the time of each
+ * record instead of the current time.
  */
 
 import { CommandRunner } from '../collections/index.ts'
@@ -53,24 +55,28 @@ import {
   readFileHeader,
 } from './records.ts'
 
-/** A longer batch is damaged: no entry is so large. */
+/** A batch header with a greater length counts as damaged, because the log writes no such batch. */
 const MAX_BATCH_BYTES = 128 * 1024 * 1024
-/** A header is shorter. */
+/** An upper bound for the size of a file header. */
 const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
 /**
- * Memory above the limit, if entries are refused otherwise. A store that was full needs it: it had
- * used its reserve, and its indexes get another shape.
+ * The memory above the limit that recovery may use if the store refuses entries. A store that was
+ * full needs it, because it had used its reserve, and because its rebuilt indexes have another
+ * shape.
  */
 const SPARE_SHARE = 1 / 32
 const MIN_SPARE_BYTES = 1024 * 1024
-/** The fewest slots for which the files are read again. Lower: a refusal takes longer. */
+/**
+ * If the entries do not fit, recovery rereads the files for fewer slots at a time, down to this
+ * number. Lower: it takes longer to give up.
+ */
 const MIN_SLOTS = SLOT_COUNT / 64
 const SWEEP_STEPS = 1024
 
 type StoreFigure = 'maxBytes' | 'evictedTotal' | 'expiredTotal'
 
-/** What recovery needs of the store. */
+/** The methods of the store that recovery uses. */
 export interface RecoveredStore {
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle): string
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
@@ -90,7 +96,7 @@ export interface Recovered {
   readonly records: number
   /** Number of entries that were evicted to make room for others. */
   readonly evicted: number
-  /** Changes were missing, so the entries before them were left out. */
+  /** Whether changes were missing in the files. The entries before that gap were left out. */
   readonly hadGap: boolean
   /** Files that were not loaded completely, and must not be deleted by the next snapshot. */
   readonly kept: ReadonlySet<string>
@@ -98,9 +104,12 @@ export interface Recovered {
   readonly lastNumber: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
-  /** See `StoreLog.copies`. */
+  /**
+   * Replication's records of the terms and positions of this member's copies. See
+   * `StoreLog.copies`.
+   */
   readonly copies: Buffer[]
-  /** No entry is missing, except those of the last changes. */
+  /** Whether all entries were loaded, apart from the last changes that had not reached the disk. */
   readonly isIntact: boolean
   /** The feature level that the files record. */
   readonly featureLevel: number
@@ -112,14 +121,20 @@ interface ReadBatches {
   readonly isCut: boolean
 }
 
-/** Yields calls of the disk. The next step may begin when the call is done. */
+/**
+ * A generator that yields asynchronous disk calls. Its driver runs each call, and resumes the
+ * generator when the call is done.
+ */
 type Steps<T> = Generator<(done: () => void) => void, T>
 
 export class Recovery {
   readonly #store: RecoveredStore
   readonly #clock: Clock
   readonly #entry = new Entry()
-  /** Consecutive entries, whose keys are looked up together. That saves waits for memory. */
+  /**
+   * The decoded entries of consecutive records. Their keys are looked up as a batch, so that the
+   * memory accesses overlap.
+   */
   readonly #entries = Array.from({ length: BATCH_CAPACITY }, () => new Entry())
   readonly #keys = new RequestBatch()
   readonly #found = new Entry()
@@ -130,7 +145,7 @@ export class Recovery {
   #copies: Buffer[] = []
   /** The part of the file that is being read. Grows to the size of the largest batch. */
   #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
-  /** The slots to load, without `#endSlot`. */
+  /** The current pass over the files loads the slots in `[#firstSlot, #endSlot)`. */
   #firstSlot = 0
   #endSlot = SLOT_COUNT
   /** Bytes were skipped in this file since its last intact batch. */
@@ -143,11 +158,17 @@ export class Recovery {
   #earlierMaxBytes = 0
   #featureLevel = 0
   #nowMs = 0
-  /** A delta whose result has not expired found no entry. */
+  /** Whether a delta has found no entry to apply to, although its result has not expired. */
   #missesEntry = false
-  /** The earliest version of a delta. No delta follows an entry that had expired by then. */
+  /**
+   * The time of the earliest delta in the files. An entry that had expired by then cannot be needed
+   * by any delta.
+   */
   #firstDeltaMs = Number.POSITIVE_INFINITY
-  /** How far the logs have got, by their versions. Infinite while the present time decides. */
+  /**
+   * The time of the latest log record so far, which is used in place of the current time for
+   * expiry. Infinite while the current time is used.
+   */
   #logMs = Number.POSITIVE_INFINITY
   #isInLog = false
   #records = 0
@@ -166,8 +187,9 @@ export class Recovery {
   }
 
   /**
-   * Changes no file. Throws an `Error` if a file cannot be read, if the files belong to another
-   * member or format, or if their entries do not fit into the store.
+   * Loads the files into the store, without changing them. Throws an `Error` if a file cannot be
+   * read, if the files belong to another member or format, or if their entries do not fit into the
+   * store.
    */
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
@@ -179,7 +201,8 @@ export class Recovery {
       ...names.filter((name) => numberOf(name, 'log') >= snapshot),
     ]
     const outdated = files.filter((name) => fileNumberOf(name) <= gap)
-    // Nothing is loaded from a folder with files of another member.
+    // Check all headers first, so that nothing is loaded from a folder that has files of another
+    // member.
     for (const file of files) {
       const length = yield* resultOf<number>((done) =>
         disk.read(file, 0, this.#buffer.subarray(0, MAX_HEADER_BYTES), done),
@@ -201,7 +224,7 @@ export class Recovery {
     }
   }
 
-  /** Calls `readFiles` until all slots are loaded. Usually, that is once. */
+  /** Calls `readFiles` until all slots are loaded. Usually one pass is enough. */
   *#load(readFiles: () => Steps<void>): Steps<void> {
     const store = this.#store
     const { maxBytes } = store.stats()
@@ -232,7 +255,11 @@ export class Recovery {
     store.setMaxMemory(maxBytes)
   }
 
-  /** What a store has held must fit into the same limit again, also the overdraft of its units. */
+  /**
+   * Returns the memory that recovery may use above the limit. Unless the limit was lowered, that
+   * includes the amount by which atomic units may have exceeded it, so that everything the store
+   * held fits again.
+   */
   #spareBytes(maxBytes: number): number {
     const overdraftBytes = maxBytes >= this.#earlierMaxBytes ? MAX_OVERDRAFT_BYTES : 0
     return Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE) + overdraftBytes
@@ -245,7 +272,7 @@ export class Recovery {
     }
   }
 
-  /** Removes what was loaded of the current slots. */
+  /** Removes all entries that were loaded into the slots of the current pass. */
   #dropSlots(): void {
     for (let slot = this.#firstSlot; slot < this.#endSlot; slot++) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
   }
@@ -258,7 +285,7 @@ export class Recovery {
     this.#hasSkipped = false
     /** The position of the buffer in the file, and the number of bytes in it. */
     let [position, length] = [0, 0]
-    /** Where the intact part ends. */
+    /** The position in the file at which the last intact batch ends. */
     let intactBytes = 0
     while (position + length < size && !this.#isFull) {
       if (length === this.#buffer.length) this.#grow()
@@ -282,7 +309,8 @@ export class Recovery {
     if (this.#isFull || intactBytes === size) return
     if (length > 0) this.#skip(file, length)
     const isCut = size < fileHeader(owner).length || (yield* this.#isCut(disk, file, intactBytes, size))
-    // A snapshot gets its name when it is synced.
+    // A power cut can explain a truncated log, but not a truncated snapshot, which gets its name
+    // only after it is synced.
     if (!isCut || file.startsWith('snapshot')) this.#noteDamage(file)
   }
 
@@ -296,7 +324,7 @@ export class Recovery {
     return bytes.every((byte) => byte === 0)
   }
 
-  /** For the batch at the start of the buffer. */
+  /** Enlarges the read buffer, so that the whole batch at its start fits. */
   #grow(): void {
     const smaller = this.#buffer
     this.#buffer = Buffer.allocUnsafeSlow(BATCH_HEADER_BYTES + batchBytes(smaller, 0) + READ_BYTES)
@@ -305,9 +333,10 @@ export class Recovery {
   }
 
   /**
-   * `fileEnd`: where the file ends, counted from the start of `buffer`. Returns the position of the
-   * first batch that is not complete yet, and the end of the last intact one, or else `start`.
-   * `isCut`: the file ends within that first batch.
+   * Applies the complete batches in `buffer` from `start` on, and skips damaged ones. `fileEnd` is
+   * the end of the file, relative to the start of `buffer`. In the result, `end` is the start of
+   * the first incomplete batch, and `isCut` says that the file ends within it. `intactEnd` is the
+   * end of the last intact batch, or `start`.
    */
   #readBatches(buffer: Buffer, start: number, fileEnd: number, file: string): ReadBatches {
     let [at, intactEnd] = [start, start]
@@ -324,7 +353,7 @@ export class Recovery {
         continue
       }
       const next = isPossible ? end : nextBatch(buffer, at + 1)
-      // The last bytes may be the start of a mark.
+      // If no batch mark was found, keep the last bytes, because they may be the start of one.
       const skipped = (next < 0 ? buffer.length - BATCH_HEADER_BYTES + 1 : next) - at
       this.#skip(file, skipped)
       at += skipped
@@ -337,7 +366,10 @@ export class Recovery {
     this.#hasSkipped = true
   }
 
-  /** A damaged snapshot lacks entries, but the others are valid. */
+  /**
+   * Handles damage in a file. A damaged snapshot only lacks entries. Damage in a log may hide
+   * changes to any entry loaded so far, so these entries are dropped.
+   */
   #noteDamage(file: string): void {
     this.#hasSkipped = false
     this.#isDamaged = true
@@ -365,7 +397,8 @@ export class Recovery {
       else throw new MalformedError(`there is no record of type ${type}`)
     }
     this.#applyEntries()
-    // Removes none. While time passes, the store finds expired entries only if it is swept.
+    // Advance the store's expiry wheels to the time of the log, without removing anything.
+    // Otherwise the store would not find expired entries when it needs memory.
     if (this.#logMs < this.#nowMs) while (store.sweep(this.#logMs, SWEEP_STEPS, () => false));
   }
 
@@ -402,14 +435,17 @@ export class Recovery {
     this.#copies.push(Buffer.from(reader.block()))
   }
 
-  /** `#handle` has the key. */
+  /** Stores a recovered entry. `#handle` must have the result of the lookup of its key. */
   #apply(entry: Entry, slot?: number): void {
     if (this.#isInLog) this.#logMs = Math.max(this.#logMs, entry.ms)
     const nowMs = Math.min(this.#nowMs, this.#logMs)
     if (this.#store.apply(entry, nowMs, slot, this.#handle) === 'full') this.#isFull = true
   }
 
-  /** Without the version before it, the earlier one stays, as if the change had been lost. */
+  /**
+   * Applies a delta record. If the store does not have the version that the delta is based on, the
+   * delta is skipped as if it had been lost.
+   */
   #applyDelta(reader: ByteReader): void {
     const entry = decodeEntry(reader, this.#entry)
     const delta = decodeDelta(reader, this.#delta)
@@ -430,7 +466,7 @@ export class Recovery {
   }
 }
 
-/** Calls the disk. Throws its error. */
+/** Yields one disk call and returns its result. Throws the error of the call. */
 function* resultOf<T>(call: (done: DiskResult<T>) => void): Steps<T> {
   let result = undefined as T | Error
   yield (done) =>
@@ -450,7 +486,10 @@ function tooLarge(maxBytes: number, loadedSlots: number): Error {
   )
 }
 
-/** Returns the length of the header, or 0 if it is damaged. */
+/**
+ * Checks that a file belongs to this member, and throws otherwise. Returns the length of its
+ * header, or 0 if the header is damaged.
+ */
 function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   const reader = new ByteReader(buffer, 0, Math.min(buffer.length, MAX_HEADER_BYTES))
   const found = readFileHeader(reader, file)
@@ -462,7 +501,8 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
     )
-  // Each directory would have only a part of a slot, and one of these parts would win.
+  // This setting determines the slots of keys. After a change, the keys of one slot would be spread
+  // over the directories of several members, and only one of these parts would survive.
   if (unshardedDatabases !== (owner.unshardedDatabases ?? 0)) {
     const databases = Array.from({ length: DATABASES }, (_, i) => i).filter((i) => (unshardedDatabases >> i) & 1)
     throw new Error(

@@ -16,15 +16,21 @@ import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 
-/** A snapshot that is not complete. */
+/** The file name of a snapshot while it is being written. */
 const PART = 'snapshot.part'
-/** Added in every turn. Higher: requests wait for longer. */
+/**
+ * The fewest bytes that each turn of the event loop adds to the snapshot. Higher: requests wait
+ * longer.
+ */
 const STEP_BYTES = 16 * 1024
-/** The most slots of a turn while the store reads hidden entries, which add no bytes. */
+/**
+ * The most slots that one turn scans while the store has entries hidden by an invalidation. Those
+ * take time to skip, but do not count towards `STEP_BYTES`.
+ */
 const HIDDEN_SLOTS = 64
 /** A snapshot grows this many times as fast as the log. Lower: more disk space is needed. */
 const PACE = 4
-/** The snapshot pauses while this much waits for the disk. */
+/** Backpressure: the snapshot pauses while this many bytes wait for the disk. */
 const MAX_WAITING_BYTES = 2 * 1024 * 1024
 
 export interface LoggedStore {
@@ -47,9 +53,9 @@ export interface SnapshotParts {
 interface Log {
   readonly copies: readonly Buffer[]
   readonly featureLevel: number
-  /** Size of its changes, written or not. */
+  /** The size of the log's changes, whether written or not. */
   readonly bytes: number
-  /** Writes and syncs its changes so far. */
+  /** Writes and syncs all changes that the log has so far. */
   syncAll(done: DiskDone): void
 }
 
@@ -60,7 +66,7 @@ export class Snapshot {
   readonly #log: Log
   readonly #name: string
   readonly #done: DiskDone
-  /** `null` until it is created. */
+  /** The snapshot file, or `null` until it is created. */
   #file: DiskFile | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
@@ -72,7 +78,10 @@ export class Snapshot {
   #isPaused = false
   #hasEnded = false
 
-  /** Calls `done` later, unless it is cancelled. */
+  /**
+   * Starts to write a snapshot. Calls `done` asynchronously at the end, unless the snapshot is
+   * cancelled.
+   */
   constructor(parts: SnapshotParts, log: Log, name: string, done: DiskDone) {
     const { disk, owner, store } = parts
     this.#parts = parts
@@ -85,7 +94,7 @@ export class Snapshot {
     if (log.featureLevel > 0) this.#batch.featureLevel(log.featureLevel)
     this.#batch.tagRules(store.tagRules.after(0))
     const create = (): void => disk.create(PART, fileHeader(owner), (file) => this.#created(file))
-    // An earlier process may have left it.
+    // Remove a partial snapshot that an earlier process may have left.
     disk.remove(PART, this.#then(create))
   }
 
@@ -153,7 +162,10 @@ export class Snapshot {
     this.#file?.sync(this.#then(() => this.#log.syncAll(rename)))
   }
 
-  /** Continues after an operation of the disk, unless it has failed. */
+  /**
+   * Returns a callback for a disk operation. It calls `next` on success, and ends the snapshot on
+   * an error.
+   */
   #then(next: () => void): DiskDone {
     return (error) => {
       if (this.#hasEnded) return
