@@ -1,8 +1,8 @@
 /**
  * Reads the compact lists of Redis, which have the items of small collections: listpacks
  * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6), zipmaps (`zipmap.c`, until Redis 2.4) and
- * intsets (`intset.c`). Each function that reads calls `each` with the strings in order, and with
- * integers as text. All throw `MalformedError`.
+ * intsets (`intset.c`). Each reader calls `each` with the strings in order, and with integers as
+ * text. All throw `MalformedError`.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 
@@ -41,8 +41,8 @@ export function readListpack(bytes: Buffer, each: Each): void {
     else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
     else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
     else throw new MalformedError(`a listpack has no encoding ${first}`)
-    // The length of the item follows, in groups of 7 bits. Redis begins the longest length of each
-    // size with an empty group, and Valkey does not.
+    // Skip the length that follows each item, which is encoded in groups of 7 bits. For the largest
+    // length of each field size, Redis writes an extra empty group first, and Valkey does not.
     const length = reader.at - start
     reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
   }
@@ -99,7 +99,7 @@ export function readZiplist(bytes: Buffer, each: Each): void {
   }
 }
 
-/** Fields and values alternate. A value is followed by unused bytes. */
+/** Reads a zipmap, in which fields and values alternate. Unused bytes can follow each value. */
 export function readZipmap(bytes: Buffer, each: Each): void {
   const reader = new ByteReader(bytes)
   const lengthOf = (first: number): number => (first < LONG_LENGTH ? first : bytes.readUInt32LE(reader.skip(4)))

@@ -29,7 +29,7 @@ export class Crc64 {
     return this
   }
 
-  /** Returns 8 bytes, the lowest first. */
+  /** Returns the checksum as 8 bytes, little-endian. */
   digest(): Buffer {
     const sum = Buffer.allocUnsafe(8)
     sum.writeInt32LE(this.#low | 0)

@@ -22,11 +22,13 @@ const HEADER_BYTES = 16
 
 const INDEX_BITS = 14
 const REGISTERS = 2 ** INDEX_BITS
-/** The bits of a hash that are not its index. */
+/** The number of hash bits that remain after those for the register index. */
 const RANK_BITS = 64 - INDEX_BITS
 const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8
 
-/** The default of `hll-sparse-max-bytes`. */
+/**
+ * The largest value in the sparse encoding, as with the default `hll-sparse-max-bytes` of Redis.
+ */
 const MAX_SPARSE_BYTES = 3000
 const MAX_SPARSE_VALUE = 32
 const MAX_VALUE_RUN = 4
@@ -40,12 +42,18 @@ export function isHyperLogLog(value: Buffer): boolean {
   return value[ENCODING_AT] === SPARSE || (value[ENCODING_AT] === DENSE && value.length === DENSE_BYTES)
 }
 
-/** The registers of one HyperLogLog, or of a union. They are dense, whatever the value is. */
+/**
+ * The registers of one HyperLogLog, or of a union. In memory they are always dense, whatever the
+ * encoding of the value.
+ */
 export class HyperLogLog {
-  /** With a further byte, so that each register can be read as two. */
+  /**
+   * The header and the registers, plus one byte of padding so that every register can be read as
+   * two bytes.
+   */
   readonly #dense = Buffer.alloc(DENSE_BYTES + 1)
   #isEmpty = true
-  /** A value that was dense stays so. */
+  /** False once a dense value was merged. The result then stays dense, as in Redis. */
   #maySparse = true
 
   /** Adds all elements of a value that `isHyperLogLog` accepts. Throws `MalformedError`. */
@@ -59,12 +67,12 @@ export class HyperLogLog {
     this.#isEmpty = false
   }
 
-  /** Returns whether a register has changed. O(length of the element). */
+  /** Adds an element, and returns whether a register has changed. O(length of the element). */
   add(element: Buffer): boolean {
     const hash = murmurHash64A(element)
     const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
     this.#isEmpty = false
-    // One more than the number of zero bits at the end.
+    // The rank is the number of trailing zero bits plus one.
     return this.#raise(Number(hash & BigInt(REGISTERS - 1)), (rest & -rest).toString(2).length)
   }
 
@@ -77,7 +85,10 @@ export class HyperLogLog {
     return Math.round(((0.5 / Math.LN2) * REGISTERS * REGISTERS) / sum)
   }
 
-  /** Returns the value, with an outdated estimate. It is valid until the next change. */
+  /**
+   * Encodes the registers as a Redis value, whose cached estimate is marked as outdated. The buffer
+   * is valid until the next change.
+   */
   encode(): Buffer {
     const sparse = this.#maySparse ? this.#sparse() : null
     const value = sparse ?? this.#dense.subarray(0, DENSE_BYTES)
@@ -98,7 +109,10 @@ export class HyperLogLog {
     return true
   }
 
-  /** Three bytes have four registers. */
+  /**
+   * Takes the maximum of each register and that of a dense value. Every three bytes hold four
+   * registers.
+   */
   #mergeDense(value: Buffer): void {
     const dense = this.#dense
     for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
@@ -124,7 +138,7 @@ export class HyperLogLog {
     if (index !== REGISTERS) throw new MalformedError('a HyperLogLog has the wrong number of registers')
   }
 
-  /** `null` if the registers do not fit into this form. */
+  /** Encodes the registers in the sparse format. Returns `null` if they do not fit into it. */
   #sparse(): Buffer | null {
     const value = Buffer.allocUnsafe(MAX_SPARSE_BYTES + 2)
     let at = HEADER_BYTES
@@ -150,7 +164,10 @@ function registerOf(dense: Buffer, index: number): number {
   return (((dense[at] as number) | ((dense[at + 1] as number) << 8)) >>> ((6 * index) & 7)) & 63
 }
 
-/** The series for registers that are still 0. `x` is their share. */
+/**
+ * The function sigma of Ertl's estimator, which corrects for registers that are still 0. `x` is
+ * their share.
+ */
 function sigma(x: number): number {
   if (x === 1) return Number.POSITIVE_INFINITY
   let sum = x
@@ -158,7 +175,10 @@ function sigma(x: number): number {
   return sum
 }
 
-/** The series for registers with the highest rank. `x` is the share of the others. */
+/**
+ * The function tau of Ertl's estimator, which corrects for registers with the highest rank. `x` is
+ * the share of the other registers.
+ */
 function tau(x: number): number {
   if (x === 0 || x === 1) return 0
   let sum = 1 - x

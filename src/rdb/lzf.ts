@@ -9,12 +9,15 @@
 import { MalformedError } from '../lib/bytes.ts'
 
 const LONG = 7
-/** Three bytes copy up to 7 + 255 + 2 bytes. */
+/**
+ * The highest compression ratio of LZF: a back reference of three bytes copies up to 7 + 255 + 2
+ * bytes.
+ */
 const MOST_FOR_EACH_BYTE = (LONG + 255 + 2) / 3
 
 /** Decompresses `bytes[start, end)` to exactly `length` bytes. Throws `MalformedError`. */
 export function decompress(bytes: Buffer, start: number, end: number, length: number): Buffer {
-  // Before memory is allocated.
+  // Reject an impossible length before memory is allocated for it.
   if (length > (end - start) * MOST_FOR_EACH_BYTE) throw new MalformedError('LZF data are too short')
   const result = Buffer.allocUnsafe(length)
   let to = 0
@@ -29,7 +32,7 @@ export function decompress(bytes: Buffer, start: number, end: number, length: nu
     }
     if (at > end || to + count > length || (code === 0 ? at + count > end : from < 0))
       throw new MalformedError('LZF data are damaged')
-    // Byte by byte, because the ranges may overlap.
+    // Copy byte by byte, because a back reference may overlap the bytes that it produces.
     if (code === 0) for (; count > 0; count--) result[to++] = bytes[at++] as number
     else for (; count > 0; count--) result[to++] = result[from++] as number
   }

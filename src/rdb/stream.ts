@@ -15,18 +15,18 @@ import { type ByteReader, type ByteWriter, MalformedError, NO_BYTES } from '../l
 import { listpackOf, readListpack } from './compact-lists.ts'
 import { readLength, readLongLength, readString, writeLength, writeRdbString } from './strings.ts'
 
-/** The types of `rdb.h`, from version 1 on. */
+/** The RDB value types of streams (`rdb.h`), for the stream format versions 1 to 5. */
 export const STREAM_TYPES: readonly number[] = [15, 19, 21, 26, 27]
 
 const ID_BYTES = 16
-/** Flags of an entry. */
+/** The flags of an entry in the listpack of a stream node. */
 const DELETED = 1n
 const COMMON_FIELDS = 2n
 
-/** All IDs have 16 bytes. */
+/** An entry of a stream. Its ID has 16 bytes, like all IDs in this file. */
 export interface StreamEntry {
   readonly id: Buffer
-  /** Fields and values alternate. */
+  /** The names and values of the fields, alternating. */
   readonly fields: readonly Buffer[]
 }
 
@@ -46,13 +46,16 @@ export interface StreamConsumer {
 export interface StreamGroup {
   readonly name: Buffer
   readonly lastId: Buffer
-  /** -1 if it is not known. `null` in version 1, which does not have it. */
+  /**
+   * The number of entries that the group has read, or -1 if unknown. `null` in format version 1,
+   * which does not store it.
+   */
   readonly entriesRead: number | null
   readonly consumers: readonly StreamConsumer[]
 }
 
 export interface StreamCounters {
-  /** The highest ID so far, also of deleted entries. */
+  /** The highest ID that the stream has ever had, including deleted entries. */
   readonly lastId: Buffer
   readonly maxDeletedId: Buffer
   readonly entriesAdded: number
@@ -62,7 +65,10 @@ export interface StreamEnd extends StreamCounters {
   readonly groups: readonly StreamGroup[]
 }
 
-/** Both functions throw if a value is too large. They are called before memory is allocated. */
+/**
+ * Callbacks that the reader calls before it allocates memory. They throw if the stream is too
+ * large.
+ */
 export interface StreamLimits {
   readonly allowBytes: (length: number) => void
   readonly allowItem: () => void
@@ -128,14 +134,15 @@ function readGroup(reader: ByteReader, version: number, limits: StreamLimits): S
       pending: readAll(reader, limits, takePending),
     }
   })
-  // Entries that a consumer has given back stay pending, for a consumer without a name.
+  // From format version 5 on, a pending entry can have no consumer. Assign such entries to a
+  // consumer with an empty name.
   const returned = version > 4 ? readAll(reader, limits, takePending) : []
   if (returned.length > 0) consumers.push({ name: NO_BYTES, seenMs: 0, activeMs: -1, pending: returned })
   if (unowned.size > 0) throw new MalformedError('a pending entry has no consumer')
   return { name, lastId, entriesRead, consumers }
 }
 
-/** Reads a number, and that many parts. */
+/** Reads a count, and then calls `read` that many times. */
 function readAll<T>(reader: ByteReader, { allowItem }: StreamLimits, read: () => T): T[] {
   const parts: T[] = []
   for (let left = readLength(reader); left > 0; left--) {
@@ -211,8 +218,9 @@ export function writeStreamNode(writer: ByteWriter, id: Buffer, fields: readonly
 }
 
 /**
- * Writes what follows the nodes, up to the number of groups. With groups, the stream has version 2,
- * which has the counters for their lag. Else it has version 1.
+ * Writes the part of a stream that follows its nodes, up to the number of groups. A stream with
+ * groups gets format version 2, which has the counters for their lag. Any other stream gets version
+ * 1.
  */
 export function writeStreamEnd(
   writer: ByteWriter,

@@ -24,7 +24,7 @@ export function readLength(reader: ByteReader): number {
   throw new MalformedError(`${first} begins no length`)
 }
 
-/** Like `readLength`, and exact above 2^53. */
+/** Like `readLength`, but returns a `bigint`, which is exact above 2^53. */
 export function readLongLength(reader: ByteReader): bigint {
   if (reader.peek() !== LENGTH_64) return BigInt(readLength(reader))
   return reader.buffer.readBigUInt64BE(reader.skip(9) + 1)
@@ -45,7 +45,10 @@ export function writeRdbString(writer: ByteWriter, bytes: Buffer, start: number 
   writer.raw(bytes, start, end)
 }
 
-/** Skips what comes before the bytes of a string, and returns their number. */
+/**
+ * Skips the length or encoding prefix of a string, and returns the number of encoded bytes that
+ * follow.
+ */
 export function skipStringHead(reader: ByteReader): number {
   const first = reader.peek()
   if (first < INTEGER) return readLength(reader)
@@ -56,7 +59,10 @@ export function skipStringHead(reader: ByteReader): number {
   return compressed
 }
 
-/** `allow` gets the length before memory is allocated, and throws if it is too large. */
+/**
+ * Reads a string in any encoding. `allow` gets the length before memory is allocated, and throws if
+ * it is too large.
+ */
 export function readString(reader: ByteReader, allow: (length: number) => void): Buffer {
   const first = reader.peek()
   if (first >= INTEGER && first < COMPRESSED) {
