@@ -256,6 +256,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
         put(store, { key: `k${i}`, tombstone: i % 7 === 0, counter: 5, ms: START_MS + (isAbove(i) ? 1 : 0) })
       flush(store, { ms: START_MS, counter: 5 }, START_MS)
       assert.equal(store.rules.highest, { ms: START_MS, counter: 5 })
+      assert.ok(store.hasHiddenEntries, 'the flushed entries are removed in the background')
       for (let i = 0; i < count; i++) {
         const key = latin1(`k${i}`)
         assert.is(store.peek(key, 0, key.length, new Entry()), isAbove(i), `k${i}`)
