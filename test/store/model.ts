@@ -324,7 +324,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     let steps = 0
     while (store.sweep(START_MS, 1, () => false)) steps++
     assert.ok(steps > 1, `${steps} steps`)
-    assert.equal({ ...store.stats(), bytes: 0 }, { ...other.stats(), bytes: 0 })
+    assert.equal({ ...store.stats(), bytes: 0, peakBytes: 0 }, { ...other.stats(), bytes: 0, peakBytes: 0 })
     assert.is(drops, 0)
     assert.is(put(store, { key: 'user:0' }), 'stale', 'a rule stays as long as it hides entries')
     store.forgetRules(START_MS + RULE_MS - 1)
