@@ -21,8 +21,6 @@ export type Finished = (error: CacheError | null) => void
 const LEASE_CONFIRM_MS = 500
 
 export class Executor {
-  /** Size of the results that `run` has kept for an acknowledgement so far. */
-  keptBytesTotal = 0
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
   readonly #disk: DiskWait
@@ -33,32 +31,37 @@ export class Executor {
     this.#ownership = ownership
   }
 
-  /** Calls `done` immediately, or after the acknowledgement, at the latest after `confirmMs`. */
-  run(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): void {
+  /**
+   * Executes one operation. Calls `done` immediately, or after the acknowledgement, at the latest
+   * after `confirmMs`. Returns the size in bytes of the result that a write keeps during that wait.
+   */
+  run(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const writes = operationRow(operation.code)?.writes === true
     if (writes && this.#ownership.refusesWrites) {
       done(writesRefused(), null)
-      return
+      return 0
     }
     const needsDisk = this.#disk.delays(operation)
     if ((operation.ack === AckMode.Local && !needsDisk) || !writes) {
       reportOutcome(this.#operations.run(operation, slot), done)
-      return
+      return 0
     }
     if (operation.code === Op.Lease) {
       this.#lease(operation, slot, confirmMs, done)
-      return
+      return 0
     }
     let saved: Outcome
+    let keptBytes = 0
     const run = (): Effect => {
       saved = copyOutcome(this.#operations.run(operation, slot))
-      this.keptBytesTotal += saved.entry?.bytes ?? 0
+      keptBytes = saved.entry?.bytes ?? 0
       return { asked: saved.error === null, wrote: saved.written }
     }
     this.#confirmed(run, slot, operation.ack, needsDisk, confirmMs, operation.timing, (error) => {
       if (error === null) reportOutcome(saved, done)
       else done(error, null)
     })
+    return keptBytes
   }
 
   /**

@@ -210,10 +210,9 @@ export class BatchServer {
     const late = this.#late
     late.append(this.#response)
     const fill = late.reserve()
-    const { keptBytesTotal } = this.#executor
     // The same time limit as for a single forwarded request (`RequestRouter.serve`).
     const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
-    this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
+    const keptBytes = this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
       // `NoRoomError` is reported synchronously, before the next operation of the batch runs.
       if (error instanceof NoRoomError) this.#heldSlots.add(slot)
       const writer = new ByteWriter(64)
@@ -221,7 +220,7 @@ export class BatchServer {
       else writeError(writer, error)
       fill(writer.view())
     })
-    late.bytes += this.#executor.keptBytesTotal - keptBytesTotal
+    late.bytes += keptBytes
   }
 
   #isHeld(slot: number): boolean {
