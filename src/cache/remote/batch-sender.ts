@@ -35,7 +35,7 @@ import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Resu
 import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_COLLECT_MS, MAX_HELD_MS } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { whenRoom } from '../response-room.ts'
-import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
+import { Batch, type BatchKind, type SlotRetry, type Unexecuted } from './batch.ts'
 import { readValue } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readError, readOutcome } from './operation-messages.ts'
 import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
@@ -92,16 +92,15 @@ export class BatchSender {
     copyAgeMs: number | null = null,
   ): boolean {
     if (!mayTravel(operation) || (operation.ack !== AckMode.Local && slot !== UNSHARDED_SLOT)) return false
-    const awaitsReplica = copyAgeMs === null && this.#awaitsReplica(operation, name)
-    let batch = this.#collectingFor(name, copyAgeMs !== null, awaitsReplica)
+    const kind = copyAgeMs === null ? this.#kindAtPrimary(operation, name) : 'replica-read'
+    let batch = this.#collectingFor(name, kind)
     if (batch?.isFull) {
       this.#collecting.splice(this.#collecting.indexOf(batch), 1)
       this.#dispatch(batch)
       batch = undefined
     }
     if (batch === undefined) {
-      batch = this.#open(name, copyAgeMs !== null, this.#context.clock.cachedNow() + this.#context.forwardTimeoutMs)
-      batch.awaitsReplica = awaitsReplica
+      batch = this.#open(name, kind, this.#context.clock.cachedNow() + this.#context.forwardTimeoutMs)
       this.#collecting.push(batch)
     }
     this.#sendWhenQuiet()
@@ -112,17 +111,18 @@ export class BatchSender {
 
   /** Whether `send` would add the operation to the batch in `Operation.batch`. */
   takes(operation: Operation, name: string): boolean {
-    return takes(this.#collectingFor(name, false, this.#awaitsReplica(operation, name)), operation)
+    return takes(this.#collectingFor(name, this.#kindAtPrimary(operation, name)), operation)
   }
 
-  /** Whether the operation waits for a replica, or must follow one in a batch that does. */
-  #awaitsReplica({ ack, batch }: Operation, name: string): boolean {
-    return ack !== AckMode.Local || (batch > 0 && batch === this.#collectingFor(name, false, true)?.number)
+  /** `acknowledged` if the operation waits for a replica, or must stay behind one that does. */
+  #kindAtPrimary({ ack, batch }: Operation, name: string): BatchKind {
+    if (ack !== AckMode.Local) return 'acknowledged'
+    return batch > 0 && batch === this.#collectingFor(name, 'acknowledged')?.number ? 'acknowledged' : 'plain'
   }
 
   /** The replica whose batch is the one in `Operation.batch` and would take the read, or `null`. */
   copyOf(operation: Operation): string | null {
-    return this.#collecting.find((batch) => batch.isForCopy && takes(batch, operation))?.name ?? null
+    return this.#collecting.find((batch) => batch.kind === 'replica-read' && takes(batch, operation))?.name ?? null
   }
 
   /** Copies a response to another member, and sends it with the next batches if some may follow. */
@@ -145,19 +145,19 @@ export class BatchSender {
     }
   }
 
-  #collectingFor(name: string, isForCopy: boolean, awaitsReplica: boolean): Batch | undefined {
+  #collectingFor(name: string, kind: BatchKind): Batch | undefined {
     const collecting = this.#collecting
     for (let i = 0; i < collecting.length; i++) {
       const batch = collecting[i] as Batch
-      if (batch.name === name && batch.isForCopy === isForCopy && batch.awaitsReplica === awaitsReplica) return batch
+      if (batch.name === name && batch.kind === kind) return batch
     }
     return undefined
   }
 
-  #open(name: string, isForCopy: boolean, deadlineMs: number): Batch {
+  #open(name: string, kind: BatchKind, deadlineMs: number): Batch {
     return (this.#idle.pop() ?? new Batch()).open(
       name,
-      isForCopy,
+      kind,
       ++this.#lastNumber,
       deadlineMs,
       deadlineMs - this.#context.forwardTimeoutMs,
@@ -185,7 +185,7 @@ export class BatchSender {
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
-      if (!batch.awaitsReplica && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS)
+      if (batch.kind !== 'acknowledged' && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS)
         this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
@@ -195,20 +195,20 @@ export class BatchSender {
   #dispatch(batch: Batch): void {
     const { name } = batch
     this.#replicaReads.countForwarded(name, batch.count)
-    if (!batch.awaitsReplica) this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
+    if (batch.kind !== 'acknowledged') this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
       CallKind.Batch,
       batch.body(this.#context.hybrid.sentMs()),
-      batch.isForCopy
+      batch.kind === 'replica-read'
         ? this.#context.forwardTimeoutMs * COPY_TIMEOUT_SHARE
         : batch.deadlineMs - this.#context.clock.cachedNow(),
       (failure, body) => {
-        if (!batch.isForCopy) this.#noteWrites(batch)
+        if (batch.kind !== 'replica-read') this.#noteWrites(batch)
         else if (body === null) this.#replicaReads.avoid(name)
         if (body === null) this.#fail(batch, failure ?? 'lost')
         else this.#read(batch, body)
-        if (!batch.awaitsReplica) this.#arrived(name)
+        if (batch.kind !== 'acknowledged') this.#arrived(name)
         batch.clear()
         if (this.#idle.length < MAX_IDLE && batch.capacity <= MAX_IDLE_BYTES) this.#idle.push(batch)
       },
@@ -253,7 +253,7 @@ export class BatchSender {
     // Reads behind one that needs room are returned too.
     const isAvailable =
       how === ResponseStatus.Error || how === ResponseStatus.NoRoom || batch.retries.has(batch.slot(i))
-    if (batch.isForCopy && !isAvailable) this.#replicaReads.avoid(batch.name)
+    if (batch.kind === 'replica-read' && !isAvailable) this.#replicaReads.avoid(batch.name)
     if (how === ResponseStatus.Error) {
       const error = readError(reader)
       batch.answered++
@@ -271,9 +271,9 @@ export class BatchSender {
   }
 
   #retryWithRoom(batch: Batch, bytes: number): void {
-    const { name, isForCopy } = batch
+    const { name, kind } = batch
     this.#retry(batch, batch.done(batch.answered), (request, { operation, done }) => {
-      if (!isForCopy) {
+      if (kind !== 'replica-read') {
         this.#router.runWithRoom(request, bytes)
         return
       }
@@ -351,11 +351,11 @@ export class BatchSender {
       this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#router.run(request, deadlineMs))
       return
     }
-    const batch = this.#open(name, false, deadlineMs)
+    const batch = this.#open(name, 'plain', deadlineMs)
     for (const { operation, done } of queue) {
       operation.timing?.forward(name)
       operation.batch = batch.count === 0 ? 0 : batch.number
-      batch.awaitsReplica ||= operation.ack !== AckMode.Local
+      if (operation.ack !== AckMode.Local) batch.kind = 'acknowledged'
       batch.add(operation, slot, done)
     }
     this.#dispatch(batch)

@@ -40,13 +40,19 @@ export interface SlotRetry {
   readonly queue: Unexecuted[]
 }
 
+/**
+ * Operations of different kinds never share a batch.
+ *
+ * - `plain`: operations for a primary, which responds at once.
+ * - `acknowledged`: writes for a primary that responds only after a replica has acknowledged them.
+ * - `replica-read`: reads that the receiver answers from its replica.
+ */
+export type BatchKind = 'plain' | 'acknowledged' | 'replica-read'
+
 export class Batch {
   /** The receiver. */
   name = ''
-  /** The receiver is asked as a replica, and the batch has only reads. */
-  isForCopy = false
-  /** It is for writes that wait for a replica, so its response may be late. */
-  awaitsReplica = false
+  kind: BatchKind = 'plain'
   /** Unique for this member, and above 0. */
   number = 0
   deadlineMs = 0
@@ -71,9 +77,8 @@ export class Batch {
   readonly retries = new Map<number, SlotRetry[]>()
 
   /** Starts a new batch. */
-  open(name: string, isForCopy: boolean, number: number, deadlineMs: number, receivedMs: number): this {
-    this.isForCopy = isForCopy
-    this.awaitsReplica = false
+  open(name: string, kind: BatchKind, number: number, deadlineMs: number, receivedMs: number): this {
+    this.kind = kind
     this.name = name
     this.number = number
     this.deadlineMs = deadlineMs
