@@ -49,7 +49,7 @@ import {
 import type { SlotOwnership } from '../ownership.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
-import { LeaseEntries } from './lease-entries.ts'
+import { LeaseEntries } from '../stampede-leases.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<

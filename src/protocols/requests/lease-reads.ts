@@ -1,6 +1,6 @@
 /**
  * Lease reads: reads whose client computes a missing value. One client gets the lease of the key
- * (see `cache/execute/lease-entries.ts`). The others get the old value, or wait for the new one.
+ * (see `cache/stampede-leases.ts`). The others get the old value, or wait for the new one.
  *
  * A hit costs one ordinary read. The clients that wait for the same key share their attempts, so
  * the load on its primary does not grow with their number. An attempt follows each change of the

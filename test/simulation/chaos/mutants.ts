@@ -364,7 +364,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'a new primary ignores the leases of the old one, so a failover starts a second computation',
     rewrites: [
       {
-        file: 'cache/execute/lease-entries.ts',
+        file: 'cache/stampede-leases.ts',
         find: 'if (lease === null || !this.#isLive(lease))',
         replace: 'if (lease === null || !this.#isLive(lease) || lease.writer !== this.#name())',
       },
@@ -373,14 +373,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'leases-never-end': {
     consequence: 'nobody computes a value whose lease holder has died, and late holders store theirs',
-    rewrites: [{ file: 'cache/execute/lease-entries.ts', find: 'lease.expiresAtMs = expiresAtMs', replace: '' }],
+    rewrites: [{ file: 'cache/stampede-leases.ts', find: 'lease.expiresAtMs = expiresAtMs', replace: '' }],
     seed: 187,
   },
   'invalidation-keeps-lease': {
     consequence: 'a value that was computed from the old record is stored after the invalidation of its prefix',
     rewrites: [
       {
-        file: 'cache/execute/lease-entries.ts',
+        file: 'cache/stampede-leases.ts',
         find: 'this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter)',
         replace: 'false',
       },

@@ -6,12 +6,12 @@
  * transferred and expired like any other. Its version is the token. A lease is valid until it
  * expires, or until its key is written, deleted or invalidated.
  */
-import { Entry } from '../../model/entry.ts'
-import type { HybridClock } from '../../model/hybrid-clock.ts'
-import { leaseKey } from '../../model/stored-key.ts'
-import { compareVersions, laterStamp, type Version } from '../../model/version.ts'
-import type { Store } from '../../store/index.ts'
-import type { SlotOwnership } from '../ownership.ts'
+import { Entry } from '../model/entry.ts'
+import type { HybridClock } from '../model/hybrid-clock.ts'
+import { leaseKey } from '../model/stored-key.ts'
+import { compareVersions, laterStamp, type Version } from '../model/version.ts'
+import type { Store } from '../store/index.ts'
+import type { SlotOwnership } from './ownership.ts'
 
 type Entries = Pick<Store, 'peek' | 'rules'>
 
