@@ -9,7 +9,7 @@
 
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type BitsOf, type CodeOf, codes, flags, tableOf } from '../lib/codes.ts'
-import { type Entry, NEVER } from '../model/entry.ts'
+import type { Entry } from '../model/entry.ts'
 import { CacheError, type ErrorCode } from '../model/errors.ts'
 import { Item, ValueKind } from '../model/item.ts'
 import type { EventCode } from '../model/key-event.ts'
@@ -86,14 +86,6 @@ export const Op = codes('Op', {
   Lease: 16,
 })
 export type Op = CodeOf<typeof Op>
-
-/** Limit for `Operation.refreshMs`: 30 days. */
-export const MAX_REFRESH_MS = 2_592_000_000
-
-/** Whether the entry expires within `refreshMs`. */
-export function needsRefresh({ expiresAtMs }: Entry, refreshMs: number, nowMs: number): boolean {
-  return expiresAtMs !== NEVER && expiresAtMs - nowMs < refreshMs
-}
 
 /** What happens to the expiry. */
 export const ExpiryMode = codes('ExpiryMode', {

@@ -1,22 +1,56 @@
 /**
- * Lease entries: the right of one client to compute the value of a key (Nishtala et al., "Scaling
- * Memcache at Facebook", 2013). `protocols/requests/lease-reads.ts` lets the other clients wait.
+ * Leases against cache stampedes: a lease is the right of one client to compute the value of a key
+ * (Nishtala et al., "Scaling Memcache at Facebook", 2013). These leases have nothing to do with the
+ * majority lease of replication.
  *
  * A lease is an internal entry without a value in the slot of its key, so it is replicated,
  * transferred and expired like any other. Its version is the token. A lease is valid until it
  * expires, or until its key is written, deleted or invalidated.
+ *
+ * This file has the limits, the operations and the storage of leases. `OperationRunner` executes
+ * `Op.Lease` with them. `protocols/requests/lease-reads.ts` lets the other clients wait. The syntax
+ * is in `protocols/resp/commands/keys/lease.ts` and `protocols/http/request/lease.ts`.
  */
-import { Entry } from '../model/entry.ts'
+import { Entry, NEVER } from '../model/entry.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
 import { leaseKey } from '../model/stored-key.ts'
 import { compareVersions, laterStamp, type Version } from '../model/version.ts'
 import type { Store } from '../store/index.ts'
+import { AckMode, Condition, ExpiryMode, Op, Operation } from './operation.ts'
 import type { SlotOwnership } from './ownership.ts'
 
 type Entries = Pick<Store, 'peek' | 'rules'>
 
+/** Limit for a lease and for a wait. A lease must not outlive a rule that invalidates its key. */
+export const MAX_LEASE_MS = 300_000
+/** Limit for `Operation.refreshMs`: 30 days. */
+export const MAX_REFRESH_MS = 2_592_000_000
+/** How long a new lease waits for a replica. Short, because the lease expires meanwhile. */
+export const LEASE_CONFIRM_MS = 500
 /** An expiry that has passed on all clocks. */
 const LONG_AGO_MS = 1
+
+/** Whether the entry expires within `refreshMs`. */
+export function needsRefresh({ expiresAtMs }: Entry, refreshMs: number, nowMs: number): boolean {
+  return expiresAtMs !== NEVER && expiresAtMs - nowMs < refreshMs
+}
+
+/** Makes an `Op.Lease` ask for a lease of `leaseMs`, which a replica should acknowledge. */
+export function askForLease(
+  operation: Operation,
+  { leaseMs, refreshMs }: { readonly leaseMs: number; readonly refreshMs: number },
+): Operation {
+  operation.refreshMs = refreshMs
+  operation.ack = AckMode.Replica
+  return operation.setExpiry(ExpiryMode.In, leaseMs)
+}
+
+/** The operation that ends a lease without a new value. */
+export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operation {
+  const operation = new Operation().reset(Op.Lease).setKey(key).setVersion(ms, counter, writer)
+  operation.condition = Condition.IfLease
+  return operation
+}
 
 /** All keys are stored keys of clients. `current` is the stored version of the key, if any. */
 export class LeaseEntries {

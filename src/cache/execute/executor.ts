@@ -11,14 +11,12 @@ import type { Timing } from '../../model/timing.ts'
 import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { NoRoomError } from '../response-room.ts'
+import { LEASE_CONFIRM_MS } from '../stampede-leases.ts'
 import type { DiskWait } from './disk-wait.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
 
 export type Finished = (error: CacheError | null) => void
-
-/** The wait for a replica uses up the time of a lease, so it is short. */
-const LEASE_CONFIRM_MS = 500
 
 export class Executor {
   readonly #operations: OperationRunner

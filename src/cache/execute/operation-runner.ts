@@ -35,21 +35,11 @@ import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
 import type { Store } from '../../store/index.ts'
-import {
-  Condition,
-  ExpiryMode,
-  Flag,
-  needsRefresh,
-  Op,
-  type Operation,
-  type Outcome,
-  operationRow,
-  Result,
-} from '../operation.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
+import { LeaseEntries, needsRefresh } from '../stampede-leases.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
-import { LeaseEntries } from '../stampede-leases.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<

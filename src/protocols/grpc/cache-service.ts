@@ -5,12 +5,13 @@
 
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
-import { Condition, ExpiryMode, Flag, MAX_REFRESH_MS, Op, Operation } from '../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, Op, Operation } from '../../cache/operation.ts'
 import { promised, run } from '../../cache/promises.ts'
+import { MAX_LEASE_MS, MAX_REFRESH_MS, releaseOf } from '../../cache/stampede-leases.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../requests/key-watches.ts'
-import { type LeaseReads, type LeaseResult, MAX_LEASE_MS, releaseOf } from '../requests/lease-reads.ts'
+import type { LeaseReads, LeaseResult } from '../requests/lease-reads.ts'
 import { deleteInParallel, executeInParallel } from '../requests/parallel-operations.ts'
 import { KEY_NOT_FOUND, type UserCache } from '../requests/user-cache.ts'
 import {

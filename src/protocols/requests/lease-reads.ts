@@ -6,9 +6,11 @@
  * the load on its primary does not grow with their number. An attempt follows each change of the
  * key. The end of a lease is no such change, so there is also one attempt in `RETRY_MS`.
  */
+
 import type { Cache } from '../../cache/cache.ts'
-import { AckMode, Condition, ExpiryMode, needsRefresh, Op, Operation, type Requester } from '../../cache/operation.ts'
+import { Op, Operation, type Requester } from '../../cache/operation.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { askForLease, needsRefresh, releaseOf } from '../../cache/stampede-leases.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -17,8 +19,6 @@ import type { Version } from '../../model/version.ts'
 import { rethrowIfFatal } from './fault-barrier.ts'
 import { type Attempt, KeyWaiters } from './key-waiters.ts'
 
-/** Limit for a lease and for a wait. Below the lifetime of invalidation rules. */
-export const MAX_LEASE_MS = 300_000
 const RETRY_MS = 100
 
 export interface LeaseRequest {
@@ -176,23 +176,6 @@ export class LeaseReads {
       if (this.#groups.size > 0) this.#scheduleRetry()
     })
   }
-}
-
-/** Completes an `Op.Lease` that asks for the lease. */
-export function askForLease(
-  operation: Operation,
-  { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>,
-): Operation {
-  operation.refreshMs = refreshMs
-  operation.ack = AckMode.Replica
-  return operation.setExpiry(ExpiryMode.In, leaseMs)
-}
-
-/** The operation that ends a lease without a new value. */
-export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operation {
-  const operation = new Operation().reset(Op.Lease).setKey(key).setVersion(ms, counter, writer)
-  operation.condition = Condition.IfLease
-  return operation
 }
 
 /** Whether another client has the lease, and there is no value. */

@@ -7,11 +7,11 @@
  * rest.
  */
 import { AckMode, Condition, Op, type Operation } from '../../../../src/cache/operation.ts'
+import { askForLease } from '../../../../src/cache/stampede-leases.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import { leaseKey } from '../../../../src/model/stored-key.ts'
 import { tagList } from '../../../../src/model/tags.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
-import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../../support/operations.ts'
 import type { Exemptions } from '../exemptions.ts'

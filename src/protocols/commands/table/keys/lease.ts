@@ -3,9 +3,11 @@
  * the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
  * commands of its connection start without waiting for it. BGETLEASE blocks the connection.
  */
-import { MAX_REFRESH_MS, Op } from '../../../../cache/operation.ts'
+
+import { Op } from '../../../../cache/operation.ts'
+import { askForLease, MAX_LEASE_MS, MAX_REFRESH_MS } from '../../../../cache/stampede-leases.ts'
 import { formatVersion } from '../../../../model/version.ts'
-import { askForLease, type LeaseRequest, type LeaseResult, MAX_LEASE_MS } from '../../../requests/lease-reads.ts'
+import type { LeaseRequest, LeaseResult } from '../../../requests/lease-reads.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
