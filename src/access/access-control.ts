@@ -13,9 +13,9 @@
 import { isLoopback } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import { AccessLog } from './access-log.ts'
+import { parseUsers, sha256 } from './acl-file.ts'
+import { AuditLog } from './audit-log.ts'
 import type { CommandIndex } from './command-index.ts'
-import { parseUsers, sha256 } from './parse-users.ts'
 import type { User } from './user.ts'
 import { UserShares } from './user-shares.ts'
 
@@ -48,7 +48,7 @@ export interface AccessControlOptions {
 
 export class AccessControl {
   readonly commands: CommandIndex
-  readonly log: AccessLog
+  readonly log: AuditLog
   /** The prefixes that users have invalidated, on all protocols. */
   readonly prefixShares: UserShares
   /** Until `replace` is called. */
@@ -67,7 +67,7 @@ export class AccessControl {
   constructor({ commands, clock, logger, protectedMode = false, read }: AccessControlOptions) {
     this.commands = commands
     this.#read = read
-    this.log = new AccessLog(clock, logger)
+    this.log = new AuditLog(clock, logger)
     this.prefixShares = new UserShares(clock, PREFIX_PERIOD_MS)
     this.#everybody = parseUsers(ALL_RIGHTS, commands)[0] as User
     this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING} +${CONFIG_SET}`, commands)[0] as User

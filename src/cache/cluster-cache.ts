@@ -27,11 +27,11 @@ import {
 } from './operation.ts'
 import { CONFIRM_SHARE } from './options.ts'
 import type { SlotOwnership } from './ownership.ts'
+import { AtomicRequests, type RunUnit } from './remote/atomic-requests.ts'
 import { BatchSender } from './remote/batch-sender.ts'
 import { BatchServer } from './remote/batch-server.ts'
 import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
-import { FunctionCalls, type RunUnit } from './remote/function-calls.ts'
 import { keysOf, type RemoteRequest, transactionRequest } from './remote/remote-request.ts'
 import { RequestRouter } from './remote/request-router.ts'
 import { isReplicaRead, ReplicaReads } from './replica-reads.ts'
@@ -69,7 +69,7 @@ export class ClusterCache {
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
   readonly #router: RequestRouter
-  readonly #functions: FunctionCalls
+  readonly #atomicRequests: AtomicRequests
   readonly #crossSlot: CrossSlotTransactions
   readonly #batches: BatchSender
 
@@ -95,7 +95,7 @@ export class ClusterCache {
     this.#executor = new Executor(this.#operations, ownership, this.#disk)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, reads, this.#counters)
-    this.#functions = new FunctionCalls(context, this.#router, this.#executor, this.#runUnit)
+    this.#atomicRequests = new AtomicRequests(context, this.#router, this.#executor, this.#runUnit)
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
@@ -280,7 +280,7 @@ export class ClusterCache {
     }
     const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
     const [slot] = slots
-    if (slots.size === 1 && slot !== undefined) this.#functions.run(request, slot)
+    if (slots.size === 1 && slot !== undefined) this.#atomicRequests.run(request, slot)
     else
       this.#crossSlot.run({
         keys,
@@ -294,7 +294,7 @@ export class ClusterCache {
   }
 
   handleAtomic(handler: AtomicHandler): void {
-    this.#functions.handler = handler
+    this.#atomicRequests.handler = handler
   }
 
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {

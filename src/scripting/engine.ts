@@ -24,7 +24,7 @@ import {
   MIN_MEMORY_BYTES,
 } from './options.ts'
 import type { Script } from './script.ts'
-import { type ScriptClient, SlicedRun } from './sliced-run.ts'
+import { type ScriptClient, SlicedScript } from './sliced-script.ts'
 
 /** Read at the start, so that the first script does not wait for the disk. */
 const LUA_WASM = await readFile(new URL('./lua/lua.wasm', import.meta.url))
@@ -166,7 +166,7 @@ export class ScriptEngine {
    */
   async start(input: ScriptInput, client: ScriptClient): Promise<Buffer> {
     const { user } = input
-    const run = new SlicedRun(this.#options.clock, client)
+    const run = new SlicedScript(this.#options.clock, client)
     if (this.#mayBegin(user)) this.#started.push(user)
     else await new Promise<void>((begin) => this.#queue.push({ user, begin }))
     try {
@@ -192,7 +192,7 @@ export class ScriptEngine {
     }
   }
 
-  async #startNow(input: ScriptInput, run: SlicedRun, client: ScriptClient): Promise<Buffer> {
+  async #startNow(input: ScriptInput, run: SlicedScript, client: ScriptClient): Promise<Buffer> {
     let grownBytes = 0
     let sharedBytes = 0
     const host: ScriptHost = {

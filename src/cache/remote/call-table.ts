@@ -1,7 +1,7 @@
 /**
  * Call table: the calls of the cache to other members, with the layouts of request and response.
  * The calls that forward operations are in `operation-messages.ts`,
- * `batch-messages.ts` and `function-calls.ts`.
+ * `batch-messages.ts` and `atomic-requests.ts`.
  *
  * Members of two releases run together during an update. So a layout only gets further fields at
  * its end.
@@ -149,7 +149,7 @@ export const INVALIDATE_TAGS = call(
 /** A message for the subscribers of a channel. Returns their number. */
 export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
 /**
- * The spans of the replicas of slots, see `replica-count.ts`. `null`: ask their primaries again.
+ * The spans of the replicas of slots, see `wait-for-replicas.ts`. `null`: ask their primaries again.
  */
 export const WAIT = call(
   CallKind.Wait,

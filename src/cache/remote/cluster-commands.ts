@@ -32,7 +32,7 @@ import {
 } from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
-import { ReplicaCount } from './replica-count.ts'
+import { WaitForReplicas } from './wait-for-replicas.ts'
 
 /** The keys with a stored prefix. If there are hashes of tags, only those with one of the tags. */
 interface CountQuery {
@@ -49,7 +49,7 @@ export class ClusterCommands implements Cluster {
   readonly #disk: DiskWait
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
-  readonly #replicaCount: ReplicaCount
+  readonly #waitForReplicas: WaitForReplicas
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
@@ -63,7 +63,7 @@ export class ClusterCommands implements Cluster {
     this.#fanOut = fanOut
     this.#disk = new DiskWait(context.store)
     this.#calls = calls
-    this.#replicaCount = new ReplicaCount(context)
+    this.#waitForReplicas = new WaitForReplicas(context)
     this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.sizesHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
@@ -323,7 +323,7 @@ export class ClusterCommands implements Cluster {
     timeoutMs: number,
     done: (replicas: number) => void,
   ): void {
-    this.#replicaCount.count(slots, sinceMs, wanted, timeoutMs, done)
+    this.#waitForReplicas.count(slots, sinceMs, wanted, timeoutMs, done)
   }
 
   subscribe(subscriber: Subscriber): () => void {

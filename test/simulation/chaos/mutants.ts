@@ -327,7 +327,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
-    rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
+    rewrites: [{ file: 'cache/remote/atomic-requests.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
     file: '../cache/remote/slot-order.test.ts',
     test: 'a script with a lost response is not repeated',
   },

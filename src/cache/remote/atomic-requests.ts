@@ -46,7 +46,7 @@ export type RunUnit = (
   request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>,
 ) => Promise<void> | void
 
-export class FunctionCalls {
+export class AtomicRequests {
   readonly #context: Context
   readonly #router: RequestRouter
   readonly #executor: Executor

@@ -1,5 +1,5 @@
 /**
- * AccessLog: records logins, refusals and administration, for all protocol servers.
+ * AuditLog: records logins, refusals and administration, for all protocol servers.
  *
  * Log lines have the field `audit: true`. They contain neither keys nor anything that may be a
  * password. `ACL LOG` also shows the refused key and the name of a failed login. Equal refusals
@@ -59,7 +59,7 @@ const MAX_DELAY_MS = 10_000
 /** Limit for the hosts with failures, and for the log lines. */
 const MAX_TABLE_ENTRIES = 10_000
 
-export class AccessLog {
+export class AuditLog {
   readonly #clock: Clock
   readonly #logger: Logger
   /** The newest one first. */

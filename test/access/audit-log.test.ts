@@ -1,20 +1,20 @@
 /** Logins and refusals: how fast failures are answered, and what the log shows. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AccessLog, type LoggedClient } from '../../src/access/access-log.ts'
+import { AuditLog, type LoggedClient } from '../../src/access/audit-log.ts'
 import type { Logger } from '../../src/lib/logger.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
-const test = suite('access/access-log')
+const test = suite('access/audit-log')
 
 const CLIENT: LoggedClient = { protocol: 'resp', address: '10.0.0.1:5000' }
 
-function setUp(): { log: AccessLog; clock: FakeClock; lines: string[] } {
+function setUp(): { log: AuditLog; clock: FakeClock; lines: string[] } {
   const lines: string[] = []
   const keep = (fields: object, message: string): void => void lines.push(`${message} ${JSON.stringify(fields)}`)
   const logger: Logger = { debug: keep, info: keep, warn: keep, error: keep }
   const clock = new FakeClock()
-  return { log: new AccessLog(clock, logger), clock, lines }
+  return { log: new AuditLog(clock, logger), clock, lines }
 }
 
 test('an address has ten failed logins, then one a second', () => {

@@ -6,7 +6,7 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { ask, getOf, operationOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
 
-const test = suite('cache/remote/function-calls')
+const test = suite('cache/remote/atomic-requests')
 
 /** A member that does not own the key. */
 function strangerTo(cluster: CacheCluster, key: string): string {

@@ -51,7 +51,7 @@ const NAMES: ReadonlySet<string> = new Set([
 const OF_MODULE = /^\w+\.[\w.|-]+$/
 
 /** `name` is in lower case. */
-export function isForeignName(name: string): boolean {
+export function isUnsupportedName(name: string): boolean {
   return NAMES.has(name) || OF_MODULE.test(name)
 }
 
@@ -60,7 +60,7 @@ export function isForeignName(name: string): boolean {
  * `name` is in lower case: `geoadd`, `cluster|meet`.
  */
 export function whyUnsupported(name: string): string | null {
-  if (!isForeignName(name)) return null
+  if (!isUnsupportedName(name)) return null
   const feature = OF_MODULE.test(name) ? 'modules' : Object.keys(FEATURES).find((one) => FEATURES[one]?.includes(name))
   return `Jackdaw does not support ${feature ?? 'this command'}`
 }

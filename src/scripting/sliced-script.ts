@@ -1,5 +1,5 @@
 /**
- * SlicedRun: the time of a script that is not atomic. The script runs in time slices, between which
+ * SlicedScript: the time of a script that is not atomic. The script runs in time slices, between which
  * other clients are served, and it waits for commands that reply later.
  *
  * The script is stopped when its slices have used up its time, when it has taken too long in total,
@@ -24,7 +24,7 @@ export interface ScriptClient {
 
 const CLIENT_GONE = 'The client has left, so the script was stopped. Its earlier writes were kept.'
 
-export class SlicedRun {
+export class SlicedScript {
   readonly #clock: Clock
   readonly #client: ScriptClient
   /** When the client sent the script. */

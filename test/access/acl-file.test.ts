@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { parseUsers } from '../../src/access/index.ts'
 import { INDEX, userWith } from '../support/access.ts'
 
-const test = suite('access/parse-users')
+const test = suite('access/acl-file')
 
 const key = (text: string): Buffer => Buffer.from(text)
 

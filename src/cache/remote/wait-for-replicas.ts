@@ -34,7 +34,7 @@ interface Question {
 /** `null` if the member is not the primary of all slots, or did not respond. */
 type SpansDone = (spansMs: readonly number[] | null) => void
 
-export class ReplicaCount {
+export class WaitForReplicas {
   readonly #context: Context
   readonly #calls: MemberCalls
 

@@ -11,7 +11,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { CommandIndex, CommandSet } from './command-index.ts'
-import { isForeignName } from './foreign-names.ts'
+import { isUnsupportedName } from './unsupported-commands.ts'
 import { type KeyRule, READS, User, type UserRules, WRITES } from './user.ts'
 
 /**
@@ -217,7 +217,7 @@ class Draft {
   #setCommands(rule: string): string | null {
     const name = rule.slice(1)
     const chosen = name.startsWith('@') ? this.#index.categorized(name.slice(1)) : this.#index.named(name)
-    if (chosen === null && (isForeignName(name) || this.#allowsFirstArgument(rule))) {
+    if (chosen === null && (isUnsupportedName(name) || this.#allowsFirstArgument(rule))) {
       this.unsupported.add(rule)
       return null
     }
@@ -231,7 +231,7 @@ class Draft {
   /** `+select|0` allows a command with this first argument only. */
   #allowsFirstArgument(rule: string): boolean {
     const [, command] = /^\+([^|]+)\|[^|]+$/.exec(rule) ?? []
-    return command !== undefined && (this.#index.named(command) !== null || isForeignName(command))
+    return command !== undefined && (this.#index.named(command) !== null || isUnsupportedName(command))
   }
 }
 
