@@ -178,7 +178,7 @@ export interface Cluster {
   readonly others: readonly string[]
 
   /** When this turn of the event loop began, in ms of a monotonic clock. For `confirm`. */
-  readonly turnMs: number
+  readonly cachedNowMs: number
 
   /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.
@@ -220,7 +220,7 @@ export interface Cluster {
   /**
    * Waits until `wanted` replicas have everything that was written to these slots since `sinceMs`,
    * or until `timeoutMs` have passed. Returns the smallest number of replicas among the slots.
-   * `sinceMs` is the value of `turnMs` at the first of the writes. A slot that had a failover since
+   * `sinceMs` is the value of `cachedNowMs` at the first of the writes. A slot that had a failover since
    * then may have lost the write and counts as 0.
    */
   confirm(

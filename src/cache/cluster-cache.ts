@@ -63,7 +63,7 @@ export class ClusterCache {
   readonly #operations: OperationRunner
   readonly #counters = new Counters()
   readonly #replicaReads: ReplicaReads
-  readonly #runs: BatchRunner
+  readonly #batchRunner: BatchRunner
   readonly #executor: Executor
   readonly #disk: DiskWait
   readonly #largeWrites: LargeWrites
@@ -88,9 +88,9 @@ export class ClusterCache {
     this.check = new OperationCheck(context)
     const reads = new ReplicaReads(context, clusterInfo, this.#counters)
     this.#replicaReads = reads
-    const runs = (counters: Counters): BatchRunner =>
+    const batchRunner = (counters: Counters): BatchRunner =>
       new BatchRunner(context, this.#largeWrites, this.#operations, this.check, reads, counters)
-    this.#runs = runs(this.#counters)
+    this.#batchRunner = batchRunner(this.#counters)
     this.#disk = new DiskWait(store)
     this.#executor = new Executor(this.#operations, ownership, this.#disk)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
@@ -99,7 +99,7 @@ export class ClusterCache {
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
-    new BatchServer(context, this.#executor, runs(new Counters()), this.#batches, reads, this.#counters)
+    new BatchServer(context, this.#executor, batchRunner(new Counters()), this.#batches, reads, this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -171,7 +171,7 @@ export class ClusterCache {
   }
 
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
-    return this.#runs.execute(batch, responses, each)
+    return this.#batchRunner.execute(batch, responses, each)
   }
 
   transact(operations: readonly Operation[], each: OnOutcome, done: Finished): void {

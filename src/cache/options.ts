@@ -91,11 +91,11 @@ export const MAX_WRITTEN_BYTES = 60 * 1024 * 1024
 /** A larger collection stays at its primary. Higher: fewer round trips, and larger messages. */
 export const MAX_COPIED_COLLECTION_BYTES = 4096
 /**
- * One run guesses up to `MIN_GUESSES` commands on a collection, plus `GUESS_GROWTH` times the most
+ * One run guesses up to `MIN_PREDICTIONS` commands on a collection, plus `PREDICTION_GROWTH` times the most
  * results that one round has added. Higher: fewer rounds, and more commands are tried in vain.
  */
-export const MIN_GUESSES = 64
-export const GUESS_GROWTH = 3
+export const MIN_PREDICTIONS = 64
+export const PREDICTION_GROWTH = 3
 /**
  * Interval of attempts of a lock request if no lock ends. Higher: longer waits after a transfer.
  */

@@ -18,7 +18,7 @@ import {
   MAX_IDLE_BYTES,
   MAX_IDLE_INSTANCE_BYTES,
   MAX_MEMORY_BYTES,
-  MAX_RUN_MS,
+  MAX_BLOCKING_MS,
   MAX_STARTED_SCRIPTS,
   MEMORY_PER_REPLY_BYTE,
   MIN_MEMORY_BYTES,
@@ -41,8 +41,8 @@ export interface ScriptEngineOptions {
   readonly log: (level: number, message: string, user: string) => void
 }
 
-/** Scripts with the same `RunTime` share one time limit, which begins with the first of them. */
-export interface RunTime {
+/** Scripts with the same `TimeBudget` share one time limit, which begins with the first of them. */
+export interface TimeBudget {
   startedMs: number | null
 }
 
@@ -75,7 +75,7 @@ export class ScriptEngine {
     this.#options = options
     this.#maxBytes = Math.max(MIN_MEMORY_BYTES, Math.min(MAX_MEMORY_BYTES, options.memoryBytes ?? MAX_MEMORY_BYTES))
     const isDue = (): boolean => {
-      if (options.clock.now() - this.#startedMs > MAX_RUN_MS) throw new ScriptStopped(TOO_LONG)
+      if (options.clock.now() - this.#startedMs > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
       return false
     }
     this.#host = {
@@ -128,7 +128,7 @@ export class ScriptEngine {
   run(
     input: ScriptInput,
     call: (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer,
-    time: RunTime = { startedMs: null },
+    time: TimeBudget = { startedMs: null },
   ): Buffer {
     this.#call = call
     this.#user = input.user
@@ -166,11 +166,11 @@ export class ScriptEngine {
    */
   async start(input: ScriptInput, client: ScriptClient): Promise<Buffer> {
     const { user } = input
-    const run = new SlicedScript(this.#options.clock, client)
+    const sliced = new SlicedScript(this.#options.clock, client)
     if (this.#mayBegin(user)) this.#started.push(user)
     else await new Promise<void>((begin) => this.#queue.push({ user, begin }))
     try {
-      return await this.#startNow(input, run, client)
+      return await this.#startNow(input, sliced, client)
     } finally {
       this.#started.splice(this.#started.indexOf(user), 1)
       this.#beginWaiting()
@@ -192,13 +192,13 @@ export class ScriptEngine {
     }
   }
 
-  async #startNow(input: ScriptInput, run: SlicedScript, client: ScriptClient): Promise<Buffer> {
+  async #startNow(input: ScriptInput, sliced: SlicedScript, client: ScriptClient): Promise<Buffer> {
     let grownBytes = 0
     let sharedBytes = 0
     const host: ScriptHost = {
-      call: (memory, start, end, protocol) => run.call(Buffer.from(memory.subarray(start, end)), protocol),
-      isDue: () => run.isDue(),
-      pause: () => run.pause(),
+      call: (memory, start, end, protocol) => sliced.call(Buffer.from(memory.subarray(start, end)), protocol),
+      isDue: () => sliced.isDue(),
+      pause: () => sliced.pause(),
       grown: (bytes) => {
         grownBytes += bytes
         const before = sharedBytes
@@ -209,12 +209,12 @@ export class ScriptEngine {
       log: (level, message) => this.#options.log(level, message, input.user),
     }
     try {
-      run.resume()
+      sliced.resume()
       return await this.#runWithPauses(input, host)
     } catch (error) {
       return errorReply(whyEnded(error, input.script))
     } finally {
-      run.end()
+      sliced.end()
       this.#sharedBytes -= sharedBytes
     }
   }

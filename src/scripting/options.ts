@@ -4,7 +4,7 @@
  * A script is stopped if it keeps other clients waiting for longer. So this is all the time of a
  * script with keys, of the scripts of one transaction together, and of the compiler.
  */
-export const MAX_RUN_MS = 500
+export const MAX_BLOCKING_MS = 500
 /**
  * A script without keys runs in time slices. They may add up to this time, and to `MS_PER_KEY` more
  * for each key of its database, so that it can visit them all. Waits for commands do not count.

@@ -4,12 +4,12 @@
  *
  * The script is stopped when its slices have used up its time, when it has taken too long in total,
  * or when its client has left. A client may close its side right after its request, so the script
- * of such a client still gets `MAX_RUN_MS`.
+ * of such a client still gets `MAX_BLOCKING_MS`.
  */
 import type { Clock, Timer } from '../lib/clock.ts'
 import { TIME_SLICE_MS } from '../lib/time-slice.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
-import { MAX_RUN_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './options.ts'
+import { MAX_BLOCKING_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './options.ts'
 
 /** The client of a script that is not atomic. */
 export interface ScriptClient {
@@ -58,7 +58,7 @@ export class SlicedScript {
   /** See `ScriptHost.isDue`. */
   isDue(): boolean {
     const ms = this.#clock.now() - this.#sliceMs
-    if (ms > MAX_RUN_MS) throw new ScriptStopped(TOO_LONG)
+    if (ms > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
     return ms >= TIME_SLICE_MS
   }
 
@@ -95,7 +95,7 @@ export class SlicedScript {
   }
 
   #watchLater(): void {
-    this.#watch = this.#clock.after(MAX_RUN_MS, () => {
+    this.#watch = this.#clock.after(MAX_BLOCKING_MS, () => {
       const stop = this.#whyStop(this.#clock.now())
       if (stop !== null) this.#abortWait(stop)
       this.#watchLater()
@@ -105,6 +105,6 @@ export class SlicedScript {
   #whyStop(nowMs: number): ScriptStopped | null {
     const totalMs = nowMs - this.#sentMs
     if (totalMs > MAX_TOTAL_MS) return new ScriptStopped(TOO_LONG)
-    return totalMs >= MAX_RUN_MS && this.#client.gone() ? new ScriptStopped(CLIENT_GONE) : null
+    return totalMs >= MAX_BLOCKING_MS && this.#client.gone() ? new ScriptStopped(CLIENT_GONE) : null
   }
 }

@@ -309,7 +309,7 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const firstWriteMs = run.instance('jackdaw-0').node.cache.cluster.turnMs
+  const firstWriteMs = run.instance('jackdaw-0').node.cache.cluster.cachedNowMs
   const count = (
     instance: Instance,
     slots: Iterable<number>,
@@ -343,7 +343,7 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   // Hinted-handoff replicas receive new writes but lack the earlier ones.
   assert.is(count(caller, kept, 2, 300).replicas, 1)
   assert.is(count(caller, kept, 1, 300).replicas, 1)
-  assert.is(count(caller, all, 2, 300, caller.node.cache.cluster.turnMs).replicas, 2)
+  assert.is(count(caller, all, 2, 300, caller.node.cache.cluster.cachedNowMs).replicas, 2)
   run.start('jackdaw-3')
   const back = count(caller, kept, 2, 60_000)
   assert.is(back.replicas, 2)
@@ -367,7 +367,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
     run.runUntil(() => counted !== null, 3000, 'the count', 1)
     return counted ?? -1
   }
-  const before = caller.node.cache.cluster.turnMs
+  const before = caller.node.cache.cluster.cachedNowMs
   assert.is(written(run, caller, setOf(key, 'confirmed'))(), 'ok')
   assert.ok(count(before) >= 1)
   for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.instance(other).host)
@@ -378,7 +378,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   run.clock.advance(15_000)
   assert.is(readBack(run, caller, key), 'confirmed', 'the later write is lost')
   assert.is(count(before), 0)
-  const since = caller.node.cache.cluster.turnMs
+  const since = caller.node.cache.cluster.cachedNowMs
   assert.is(written(run, caller, setOf(key, 'again'))(), 'ok')
   assert.ok(count(since) >= 1)
   assert.is(count(before), 0, 'the earlier write is still not confirmed')

@@ -35,7 +35,7 @@ const publish: Request = ({ node }, key, done) =>
 /** A write, and after `pauseMs` a `WAIT 1` for its slot or, like a first `WAIT`, for all. */
 function wait(slots: 'own' | 'all', pauseMs: number): Request {
   return ({ clock, node: { cache } }, key, done) => {
-    const sinceMs = cache.cluster.turnMs
+    const sinceMs = cache.cluster.cachedNowMs
     const asked = slots === 'all' ? ALL_SLOTS : [slotOf(Buffer.from(key))]
     const confirm = (): void =>
       cache.cluster.confirm(asked, sinceMs, 1, WAIT_MS, (replicas) => done(replicas > 0 ? 'ok' : 'no replica'))

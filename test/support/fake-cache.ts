@@ -59,7 +59,7 @@ export class FakeCache implements Cache {
     alone: true,
     others: [],
     sync: (done) => done(null),
-    turnMs: 0,
+    cachedNowMs: 0,
     ask: (_members, _call, _question, done) => done(null, []),
     answer: () => {},
     sizes: (done) => done(null, []),

@@ -34,13 +34,13 @@ interface Waiting {
 export class LargeWrites {
   readonly #context: Context
   readonly #waiting: Waiting[] = []
-  readonly #turn: TimeSlice
+  readonly #slice: TimeSlice
   /** When the first began to wait for room, by `Clock.now`. */
   #startedMs = 0
 
   constructor(context: Context) {
     this.#context = context
-    this.#turn = new TimeSlice(context.clock)
+    this.#slice = new TimeSlice(context.clock)
   }
 
   /** Whether a write of this size may be executed now. If not, it has to `wait`. */
@@ -60,7 +60,7 @@ export class LargeWrites {
   readonly #run = (): void => {
     const waiting = this.#waiting
     const { clock, ownership, forwardTimeoutMs } = this.#context
-    this.#turn.begin()
+    this.#slice.begin()
     do {
       const first = waiting[0] as Waiting
       if (ownership.hasCongestedReplica && clock.now() - first.arrivedMs < forwardTimeoutMs * BACKLOG_WAIT_SHARE) {
@@ -73,7 +73,7 @@ export class LargeWrites {
       first.begin()
       waiting.shift()
       this.#startedMs = clock.now()
-    } while (waiting.length > 0 && !this.#turn.overNow())
+    } while (waiting.length > 0 && !this.#slice.overNow())
     if (waiting.length > 0) clock.soon(this.#run)
   }
 

@@ -34,7 +34,7 @@ import {
   MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
 } from '../options.ts'
-import { LOCK, type LockedWrite, type Reply, TRY, UNLOCK } from '../remote/call-table.ts'
+import { LOCK, type LockedWrite, type Reply, SPECULATE, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
@@ -135,28 +135,28 @@ export class CrossSlotTransactions {
       return
     }
     request.timing?.enter('execute')
-    entries.beginRun(hybrid.physicalMs())
+    entries.beginRound(hybrid.physicalMs())
     request.run(operations)
-    const { guessed } = entries
+    const { predicted } = entries
     // The next attempt would take as long.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
-    if (isTooSlow && (entries.hasWrites || guessed.length > 0)) this.#abort(attempt, keys.length, tooSlow())
-    else if (guessed.length > 0 && clock.now() >= deadlineMs)
+    if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
+    else if (predicted.length > 0 && clock.now() >= deadlineMs)
       this.#abort(attempt, keys.length, tooManySteps(forwardTimeoutMs))
-    else if (guessed.length > 0) this.#try(attempt, guessed, () => this.#execute(attempt, operations))
+    else if (predicted.length > 0) this.#speculate(attempt, predicted, () => this.#execute(attempt, operations))
     else if (entries.needsMissingMemory) this.#abort(attempt, keys.length, unchangedError('OUT_OF_MEMORY'))
     else this.#commit(attempt)
   }
 
   /** Gets what the last run has guessed. All primaries are called, which renews their locks. */
-  #try(attempt: Attempt, guessed: readonly RemoteCollection[], done: () => void): void {
+  #speculate(attempt: Attempt, predicted: readonly RemoteCollection[], done: () => void): void {
     const sentMs = this.#context.clock.now()
     attempt.request.timing?.enter('forward')
     const ask = ([name, keys]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
       const slots = new Set(keys.map((key) => slotOf(key)))
-      const own = guessed.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
-      const request = { id: attempt.id, trials: own.map((collection) => collection.request()) }
-      const answered: CallDone<ValueOf<typeof TRY.response>> = (failure, reply) => {
+      const own = predicted.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
+      const request = { id: attempt.id, speculations: own.map((collection) => collection.request()) }
+      const answered: CallDone<ValueOf<typeof SPECULATE.response>> = (failure, reply) => {
         if (failure === 'too large') asked(tooLarge('writes', MAX_WRITTEN_BYTES))
         else if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
         else {
@@ -164,8 +164,8 @@ export class CrossSlotTransactions {
           asked()
         }
       }
-      if (name === this.#context.name()) answered(null, this.#locks.try(request))
-      else this.#calls.call(name, TRY, request, LOCK_MS, answered, true)
+      if (name === this.#context.name()) answered(null, this.#locks.speculate(request))
+      else this.#calls.call(name, SPECULATE, request, LOCK_MS, answered, true)
     }
     gather(attempt.keys, ask, (results) => {
       if (results.some((result) => result !== undefined))

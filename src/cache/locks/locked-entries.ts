@@ -75,8 +75,8 @@ export class LockedEntries
   }
 
   /** The collections for which this run has used a guess. If there are any, it does not count. */
-  get guessed(): RemoteCollection[] {
-    return [...this.#remote.values()].filter(({ isGuessed }) => isGuessed)
+  get predicted(): RemoteCollection[] {
+    return [...this.#remote.values()].filter(({ isPredicted }) => isPredicted)
   }
 
   /** Whether the writes need more memory at a primary that is full. O(entries) for each of them. */
@@ -105,13 +105,13 @@ export class LockedEntries
    * Forgets the writes of the last run. Keeps its time, so that commands which depend on the time
    * repeat, unless that is older than a single run may take.
    */
-  beginRun(nowMs: number): void {
+  beginRound(nowMs: number): void {
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
     this.#entries.clear()
     this.#written.clear()
     this.idleKeys = []
-    this.commands.beginRun()
-    for (const collection of this.#remote.values()) collection.beginRun()
+    this.commands.beginRound()
+    for (const collection of this.#remote.values()) collection.beginRound()
     for (const [name, entry] of this.#locked) {
       const mayChangeInPlace = isCollection(entry.kind) && !this.commands.collections.has(entry.value)
       this.#entries.set(name, mayChangeInPlace ? entry.copy() : entry)

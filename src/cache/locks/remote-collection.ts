@@ -16,8 +16,8 @@ import { MIN_DELTA_BYTES } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { CollectionKind } from '../../model/item.ts'
-import { GUESS_GROWTH, MIN_GUESSES } from '../options.ts'
-import type { TrialRequest, TrialResponse } from '../remote/call-table.ts'
+import { PREDICTION_GROWTH, MIN_PREDICTIONS } from '../options.ts'
+import type { SpeculationRequest, SpeculationResponse } from '../remote/call-table.ts'
 
 /** A loop with up to this many commands on one key gets its last results as guesses. */
 const LOOP_COMMANDS = 4
@@ -39,7 +39,7 @@ export class RemoteCollection {
   /** The commands of this run, and the following ones of the last run. */
   readonly #steps: Step[] = []
   #position = 0
-  #guessed: Buffer[] = []
+  #predicted: Buffer[] = []
   #needsValue = false
   #wasRefused = false
   /** The position of the last run, and the most by which a run has exceeded the one before. */
@@ -57,14 +57,14 @@ export class RemoteCollection {
   }
 
   /** Whether this run has used a guess. */
-  get isGuessed(): boolean {
-    return this.#needsValue || this.#guessed.length > 0
+  get isPredicted(): boolean {
+    return this.#needsValue || this.#predicted.length > 0
   }
 
-  beginRun(): void {
+  beginRound(): void {
     this.#lastPosition = this.#position
     this.#position = 0
-    this.#guessed = []
+    this.#predicted = []
     this.#needsValue = false
     this.#wasRefused = false
   }
@@ -87,12 +87,12 @@ export class RemoteCollection {
     }
     steps.length = this.#position
     this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
-    if (this.#guessed.length >= MIN_GUESSES + GUESS_GROWTH * this.#mostGained) {
+    if (this.#predicted.length >= MIN_PREDICTIONS + PREDICTION_GROWTH * this.#mostGained) {
       // A loop that ignores the error may wait for an empty collection.
       this.#wasRefused = !this.#wasRefused
       return this.#wasRefused ? 'too many' : null
     }
-    this.#guessed.push(Buffer.from(command))
+    this.#predicted.push(Buffer.from(command))
     const last = steps.slice(-LOOP_COMMANDS).findLast((one) => isSameCommand(one.command, command))
     return last?.tried ?? null
   }
@@ -100,26 +100,26 @@ export class RemoteCollection {
   /** Notes whether the command of the last `next` was refused. Later results depend on that. */
   setRefused(isRefused: boolean): void {
     const step = this.#steps[this.#position - 1]
-    if (step === undefined || this.#guessed.length > 0 || (step.isRefused === true) === isRefused) return
+    if (step === undefined || this.#predicted.length > 0 || (step.isRefused === true) === isRefused) return
     step.isRefused = isRefused
     this.#steps.length = this.#position
   }
 
   /** What the primary must do for the next run. */
-  request(): TrialRequest {
+  request(): SpeculationRequest {
     const { entry } = this
     const { ms, counter, writer } = entry
     const base = { key: entry.keyBytes(), ms, counter, writer }
     if (this.#needsValue || this.#usedBytes >= this.bytes) return { ...base, earlier: [], commands: [] }
     const writes = this.#steps.filter(({ tried, isRefused }) => tried.changed && isRefused !== true)
     const earlier = writes.map(({ command, tried }) => tried.effect ?? command)
-    return { ...base, earlier, commands: this.#guessed }
+    return { ...base, earlier, commands: this.#predicted }
   }
 
   /** The response to `request`. It owns its bytes. */
-  received({ value, tried }: TrialResponse): void {
+  received({ value, tried }: SpeculationResponse): void {
     if (value !== null) this.entry.setValue(value)
-    for (const [i, command] of this.#guessed.slice(0, tried.length).entries())
+    for (const [i, command] of this.#predicted.slice(0, tried.length).entries())
       this.#steps.push({ command, tried: tried[i] as TriedCommand })
     for (const step of this.#steps) this.#usedBytes += step.command.length + step.tried.results.length + STEP_BYTES
   }
@@ -135,7 +135,7 @@ export class RemoteCommands extends CommandRunner {
   readonly #random: Buffer[] = []
   #randomCount = 0
 
-  beginRun(): void {
+  beginRound(): void {
     this.lacksMemory = false
     this.#randomCount = 0
   }
@@ -144,7 +144,7 @@ export class RemoteCommands extends CommandRunner {
     const remote = found === null ? undefined : this.collections.get(found.value)
     if (found === null || remote === undefined) {
       if (!isRandomCommand(command[start])) return super.run(command, start, end, found)
-      const repeated = this.#asInLastRun(command.subarray(start, end))
+      const repeated = this.#asInLastRound(command.subarray(start, end))
       return super.run(repeated, 0, repeated.length, found)
     }
     const tried = remote.next(command.subarray(start, end))
@@ -170,7 +170,7 @@ export class RemoteCommands extends CommandRunner {
   }
 
   /** The command with its earlier random number. Later commands may depend on the chosen items. */
-  #asInLastRun(command: Buffer): Buffer {
+  #asInLastRound(command: Buffer): Buffer {
     const i = this.#randomCount++
     const last = this.#random[i]
     this.#random[i] = last !== undefined && isSameCommand(last, command) ? last : Buffer.from(command)

@@ -38,8 +38,8 @@ import {
   type Locked,
   type LockedWrite,
   type Reply,
-  TRY,
-  type TrialResponse,
+  SPECULATE,
+  type SpeculationResponse,
   UNLOCK,
 } from '../remote/call-table.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
@@ -82,7 +82,7 @@ export class SlotLocks {
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond) => this.lock(request, respond))
-    calls.handle(TRY, (request, respond) => respond(this.try(request)))
+    calls.handle(SPECULATE, (request, respond) => respond(this.speculate(request)))
     calls.handle(UNLOCK, (request, respond) => this.unlock(request, respond))
   }
 
@@ -92,11 +92,11 @@ export class SlotLocks {
     const slots = new Set(keys.map((key) => slotOf(key)))
     const request: LockRequest = { id, keys, slots, ack, deadlineMs, respond }
     if (this.#waiting.length >= MAX_WAITING_LOCKS || keys.length > MAX_LOCKED_KEYS) respond('refused')
-    else if (!this.#try(request)) this.#wait(request)
+    else if (!this.#tryLock(request)) this.#wait(request)
   }
 
   /** Returns false if the request has to wait. */
-  #try(request: LockRequest): boolean {
+  #tryLock(request: LockRequest): boolean {
     const { id, slots, respond } = request
     const { ownership } = this.#context
     const admissions = [...slots].map((slot) => ownership.admission(slot))
@@ -159,15 +159,15 @@ export class SlotLocks {
   }
 
   /** Handles `TRY`. Transactions of this member call it directly. */
-  try({ id, trials }: ValueOf<typeof TRY.request>): ValueOf<typeof TRY.response> {
+  speculate({ id, speculations }: ValueOf<typeof SPECULATE.request>): ValueOf<typeof SPECULATE.response> {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
     this.#renew(id, lock)
-    const isFull = trials.length > 0 && this.#isFull(lock.slots)
+    const isFull = speculations.length > 0 && this.#isFull(lock.slots)
     this.#commands.nowMs = this.#context.hybrid.physicalMs()
-    const responses: TrialResponse[] = []
+    const responses: SpeculationResponse[] = []
     let leftBytes = MAX_LOCKED_BYTES
-    for (const { key, earlier, commands, ...version } of trials) {
+    for (const { key, earlier, commands, ...version } of speculations) {
       if (leftBytes <= 0) break
       const found = this.#collectionOf(key, version)
       if (found === null) return 'refused'
@@ -288,7 +288,7 @@ export class SlotLocks {
     this.#waiting = []
     for (const request of waiting) {
       if (this.#context.clock.now() >= request.deadlineMs) request.respond('refused')
-      else if (!this.#try(request)) this.#wait(request)
+      else if (!this.#tryLock(request)) this.#wait(request)
     }
   }
 }

@@ -72,8 +72,8 @@ export class BatchServer {
   /** What comes before `#response`. `null` unless a write of this batch waits for a replica. */
   #late: LateResponse | null = null
   readonly #responses = new MemberBatchResponses(this.#response)
-  readonly #runs: BatchRunner
-  readonly #run = new OperationBatch()
+  readonly #batchRunner: BatchRunner
+  readonly #group = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
   readonly #disk: DiskWait
@@ -96,14 +96,14 @@ export class BatchServer {
   constructor(
     context: Context,
     executor: Executor,
-    runs: BatchRunner,
+    batchRunner: BatchRunner,
     sender: BatchSender,
     replicaReads: ReplicaReads,
     counters: Counters,
   ) {
     this.#replicaReads = replicaReads
     this.#counters = counters
-    this.#runs = runs
+    this.#batchRunner = batchRunner
     this.#sender = sender
     this.#context = context
     this.#executor = executor
@@ -147,7 +147,7 @@ export class BatchServer {
     let left = count
     while (left > 0) {
       if (this.#single === 0 && this.#heldSlots.size === 0) {
-        left -= this.#runOf(reader, left)
+        left -= this.#executeGroup(reader, left)
         continue
       }
       try {
@@ -168,11 +168,11 @@ export class BatchServer {
    * Executes the next operations together, as far as possible, and returns their number. Sets how
    * many must be executed one by one afterwards.
    */
-  #runOf(reader: ByteReader, left: number): number {
-    const run = this.#run
-    const count = this.#isFull ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
-    const executed = count === 0 ? 0 : this.#runs.execute(run, this.#responses, NO_OPERATIONS)
-    if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
+  #executeGroup(reader: ByteReader, left: number): number {
+    const group = this.#group
+    const count = this.#isFull ? 0 : readCommandBatch(reader.buffer, reader.at, left, group)
+    const executed = count === 0 ? 0 : this.#batchRunner.execute(group, this.#responses, NO_OPERATIONS)
+    if (executed > 0) reader.skip((group.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
     else this.#single = count === 0 ? 1 : 0
     return executed

@@ -181,7 +181,7 @@ export const LOCK = call(
 )
 
 /** Without commands, a request for the value. The version is the one that `LOCK` has returned. */
-const trialRequest = struct({
+const speculationRequest = struct({
   key: block,
   ms: u48,
   counter: u16,
@@ -189,7 +189,7 @@ const trialRequest = struct({
   earlier: list(u32, block),
   commands: list(u32, block),
 })
-export type TrialRequest = ValueOf<typeof trialRequest>
+export type SpeculationRequest = ValueOf<typeof speculationRequest>
 
 const triedCommand = struct<TriedCommand>({
   error: nullable<ErrorCode>({ write: text.write, read: (reader) => errorCode(reader.text()) }),
@@ -201,17 +201,17 @@ const triedCommand = struct<TriedCommand>({
   emptied: bool,
 })
 /** `tried` may end before the last command. */
-const trialResponse = struct({ value: nullable(block), tried: list(u32, triedCommand) })
-export type TrialResponse = ValueOf<typeof trialResponse>
+const speculationResponse = struct({ value: nullable(block), tried: list(u32, triedCommand) })
+export type SpeculationResponse = ValueOf<typeof speculationResponse>
 
 /**
  * Tries commands on locked collections without changing them, and renews the locks. The response
  * may end before the last collection. Refused if the locks have ended or a collection is gone.
  */
-export const TRY = call(
+export const SPECULATE = call(
   CallKind.Try,
-  struct({ id: text, trials: list(u32, trialRequest) }),
-  reply(list(u32, trialResponse)),
+  struct({ id: text, speculations: list(u32, speculationRequest) }),
+  reply(list(u32, speculationResponse)),
 )
 
 /** With a delta, the entry has no value. */

@@ -254,7 +254,7 @@ export class ClusterCommands implements Cluster {
     return this.#context.ownership.otherMembers()
   }
 
-  get turnMs(): number {
+  get cachedNowMs(): number {
     return this.#context.clock.cachedNow()
   }
 

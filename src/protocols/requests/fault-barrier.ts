@@ -67,8 +67,8 @@ export class FaultBarrier {
       get: (_, name) => {
         if (name === 'scan') return (query: ScanQuery) => this.scan(cache.scan(query))
         if (name === 'select') return (database: number) => this.cache(cache.select(database))
-        const member: unknown = Reflect.get(cache, name)
-        return typeof member === 'function' ? (...args: unknown[]) => member.apply(cache, args.map(guard)) : member
+        const property: unknown = Reflect.get(cache, name)
+        return typeof property === 'function' ? (...args: unknown[]) => property.apply(cache, args.map(guard)) : property
       },
     })
   }

@@ -246,14 +246,14 @@ export class JsonScanner {
         out[length++] = ESCAPES[bytes[at + 1] as number] as number
         at += 2
       } else {
-        const unit = this.#hex(at + 2)
+        const codeUnit = this.#hex(at + 2)
         at += 6
-        let point = unit
-        if (unit >= 0xd800 && unit <= 0xdfff) {
+        let point = codeUnit
+        if (codeUnit >= 0xd800 && codeUnit <= 0xdfff) {
           const low = bytes[at] === BACKSLASH && bytes[at + 1] === LOWER_U ? this.#hex(at + 2) : -1
-          if (unit > 0xdbff || low < 0xdc00 || low > 0xdfff)
+          if (codeUnit > 0xdbff || low < 0xdc00 || low > 0xdfff)
             throw this.error('incomplete surrogate pair in a string before')
-          point = 0x10000 + ((unit - 0xd800) << 10) + low - 0xdc00
+          point = 0x10000 + ((codeUnit - 0xd800) << 10) + low - 0xdc00
           at += 6
         }
         length += out.write(String.fromCodePoint(point), length)

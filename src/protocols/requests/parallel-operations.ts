@@ -12,7 +12,7 @@ import type { CacheError, Done } from '../../model/errors.ts'
 /**
  * Operations that may be in progress at a time, and that are begun in one turn of the event loop.
  */
-const SLICE = 500
+const MAX_IN_PROGRESS = 500
 
 /** How much an error says of what was changed, from the least on. */
 const TOUCHED = ['no', 'maybe', 'yes'] as const
@@ -169,7 +169,7 @@ function worse(error: CacheError, than: CacheError | null): boolean {
 }
 
 /**
- * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are in progress. `begin`
+ * Calls `begin` for 0 to `count - 1`, as long as fewer than `MAX_IN_PROGRESS` are in progress. `begin`
  * returns false if it has to wait for an earlier one, and is called again for the same index.
  */
 export function beginEach(
@@ -183,17 +183,17 @@ export function beginEach(
   let starting = false
   let yielded = false
   let finished = false
-  const turn = new TimeSlice(clock)
+  const slice = new TimeSlice(clock)
   const onFinish = (): void => {
     open--
     if (!starting && !yielded) start()
   }
   const start = (): void => {
     starting = true
-    turn.begin()
-    const sliceEnd = next + SLICE
-    while (next < count && open < SLICE) {
-      if (next === sliceEnd || turn.overNow()) {
+    slice.begin()
+    const sliceEnd = next + MAX_IN_PROGRESS
+    while (next < count && open < MAX_IN_PROGRESS) {
+      if (next === sliceEnd || slice.overNow()) {
         yielded = true
         clock.soon(goOn)
         break

@@ -194,10 +194,10 @@ test('WAIT counts from the first unconfirmed write, repeats that until the clien
   const asked: number[] = []
   let replicas = 1
   const real = localCache().cache
-  let turnMs = 3
+  let cachedNowMs = 3
   const cache = withCluster(real, {
-    get turnMs() {
-      return turnMs
+    get cachedNowMs() {
+      return cachedNowMs
     },
     confirm: (_slots, since, _wanted, _timeoutMs, done) => {
       asked.push(since)
@@ -213,20 +213,20 @@ test('WAIT counts from the first unconfirmed write, repeats that until the clien
   }
   assert.equal(await waits('WAIT 1 50', ':1\r\n'), [3], 'nothing was written')
   await client.ask('SET a 1', '+OK\r\n')
-  turnMs = 4
+  cachedNowMs = 4
   replicas = 0
   assert.equal(await waits('SET b 1\nWAIT 1 50\nGET a\nWAIT 1 50', '+OK\r\n:0\r\n$1\r\n1\r\n:0\r\n'), [3, 3])
   replicas = 1
   assert.equal(await waits('INCR c\nWAIT 1 50\nWAIT 1 50', ':1\r\n:1\r\n:1\r\n'), [4, 4])
-  turnMs = 5
+  cachedNowMs = 5
   assert.equal(await waits('WAIT 1 50', ':1\r\n'), [5], 'all is confirmed')
   assert.equal(await waits('MULTI\nSET e 1\nEXEC', '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n'), [])
-  turnMs = 6
+  cachedNowMs = 6
   assert.equal(await waits('MSET d 1 b 2\nWAIT 1 50', '+OK\r\n:1\r\n'), [5], 'a transaction and what came after it')
   // Batches of plain requests are not tracked key by key.
   const other = await server.client()
   await other.ask('SET a 1\nSET b 1', '+OK\r\n+OK\r\n')
-  turnMs = 7
+  cachedNowMs = 7
   asked.length = 0
   await other.ask('WAIT 1 50', ':1\r\n')
   assert.equal(asked, [6])

@@ -11,7 +11,7 @@ import type { AckMode, Requester } from '../../../cache/operation.ts'
 import type { ResponseRoom } from '../../../cache/response-room.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../model/timing.ts'
-import type { RunTime } from '../../../scripting/index.ts'
+import type { TimeBudget } from '../../../scripting/index.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
 import type { ErrorCounter, ReplyWriter } from '../reply-writer.ts'
@@ -132,7 +132,7 @@ export interface ScriptUnit {
   readonly database: number
   /** The request has keys of several slots, so other members provide only declared keys. */
   readonly spansSlots: boolean
-  readonly time: RunTime
+  readonly time: TimeBudget
   /**
    * Collects side effects such as PUBLISH. Those of the last attempt are executed after its writes.
    * `totalBytes` is the size of an effect and of all before it.
@@ -288,7 +288,7 @@ export class Session implements Requester, ErrorCounter {
    * never send WAIT.
    */
   writtenSlots: Set<number> | null = null
-  /** The cluster's `turnMs` at the first write that no WAIT has covered, if any. */
+  /** The cluster's `cachedNowMs` at the first write that no WAIT has covered, if any. */
   unconfirmedSince: number | null = null
   /**
    * `unconfirmedSince` at the last WAIT, if no replica confirmed the writes. The next write resets
@@ -408,7 +408,7 @@ export class Session implements Requester, ErrorCounter {
   /** Call this before a write starts. It records the time from which WAIT must confirm writes. */
   writes(cache: Pick<Cache, 'cluster'>): void {
     if (this.unconfirmedSince !== null) return
-    this.unconfirmedSince = cache.cluster.turnMs
+    this.unconfirmedSince = cache.cluster.cachedNowMs
     this.askedSince = null
   }
 

@@ -239,7 +239,7 @@ export class Clients {
       const each = (_: number, outcome: Outcome): void => {
         responses.push(mayRefuse(this.#plan, outcome.error ?? undefined) ? null : responseOf(message.key, outcome))
       }
-      since = cache.cluster.turnMs
+      since = cache.cluster.cachedNowMs
       if (operations.length > 1) cache.transact(operations, each, respond)
       else
         cache.execute(operations[0] as Operation, (error, outcome) => {

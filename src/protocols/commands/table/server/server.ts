@@ -229,7 +229,7 @@ function wait(call: Call): void {
   const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
   replyWhen<number>(
     call,
-    (done) => cache.cluster.confirm(slots, since ?? cache.cluster.turnMs, replicas, limitMs, done),
+    (done) => cache.cluster.confirm(slots, since ?? cache.cluster.cachedNowMs, replicas, limitMs, done),
     (reply, confirmed) => {
       if (confirmed > 0) session.askedSince = null
       reply.integer(confirmed)
