@@ -164,7 +164,7 @@ export class ClusterCache {
 
   keepsOrder(operation: Operation): boolean {
     const { batch, key, keyStart, keyEnd } = operation
-    if (batch <= 0) return batch === EXECUTED
+    if (!operation.isBatched) return batch === EXECUTED
     if (acceptsReplica(operation) && this.#batches.copyOf(operation) !== null) return true
     const route = this.#ownership.route(slotOf(key, keyStart, keyEnd))
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
@@ -355,7 +355,7 @@ export class ClusterCache {
   /** Sends a read to a copy in this zone. Returns false, without any effect, if there is none. */
   #askCopy(operation: Operation, slot: number, primary: string | null, done: Done<Outcome>): boolean {
     const reads = this.#replicaReads
-    const name = operation.batch > 0 ? this.#batches.copyOf(operation) : reads.nearbyCopy(operation, slot, primary)
+    const name = operation.isBatched ? this.#batches.copyOf(operation) : reads.nearbyCopy(operation, slot, primary)
     if (name === null) return false
     return this.#batches.send(operation, slot, name, done, reads.limitElsewhereMs(operation, slot))
   }
@@ -368,7 +368,7 @@ export class ClusterCache {
   /** Whether the replica of the slot here may answer in place of the primary. */
   #mayReadHere(operation: Operation, slot: number): boolean {
     // A read after an operation that is on its way to another member must follow it.
-    if (!acceptsReplica(operation) || operation.batch > 0) return false
+    if (!acceptsReplica(operation) || operation.isBatched) return false
     const mayRead = this.#replicaReads.mayReadHere(slot, operation.maxStaleMs)
     if (mayRead) this.#counters.replicaReadsServedTotal++
     else this.#counters.replicaReadsForwardedTotal++

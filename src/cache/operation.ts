@@ -257,6 +257,16 @@ export class Operation extends Item {
   /** For RENAME and COPY: the database of the second key. `null`: the same. */
   targetDatabase: number | null = null
 
+  /** Whether `batch` names a batch that takes this operation, or the one before it, to a member. */
+  get isBatched(): boolean {
+    return this.batch > 0
+  }
+
+  /** Whether this is a write that is sent again because its response was lost. */
+  get isResent(): boolean {
+    return this.firstSentMs !== 0
+  }
+
   /** The response to the message with this operation was lost. Sets `firstSentMs`. */
   lostSince(sentMs: number): void {
     if (this.code === Op.Set || this.code === Op.Delete) this.firstSentMs ||= sentMs

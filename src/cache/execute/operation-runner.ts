@@ -168,7 +168,7 @@ export class OperationRunner {
     this.#result.clear()
     const state = this.#found(slot, known)
     if (operation.code === Op.Lease) return this.#lease(operation, state)
-    if (operation.firstSentMs !== 0 && this.#mayUndo(operation, state)) return this.#fail('OUTCOME_UNKNOWN')
+    if (operation.isResent && this.#mayUndo(operation, state)) return this.#fail('OUTCOME_UNKNOWN')
     if (state.live && isCollection(state.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
     if ((operation.flags & Flag.WantOld) !== 0 && !this.#mayReturn(operation, this.#result.length)) return this.#result
     const outcome = this.#dispatch(operation, state)
@@ -224,7 +224,7 @@ export class OperationRunner {
    * repeated, or a value could not be stored.
    */
   refusalOf(list: readonly Operation[]): 'OUTCOME_UNKNOWN' | 'OUT_OF_MEMORY' | null {
-    const repeated = list.filter(({ firstSentMs }) => firstSentMs !== 0)
+    const repeated = list.filter(({ isResent }) => isResent)
     if (repeated.some((one) => this.#mayUndo(one, this.#lookUp(one, slotOf(one.keyBytes()))))) return 'OUTCOME_UNKNOWN'
     const storing = list.filter(({ code }) => operationRow(code)?.stores)
     if (storing.length === 0) return null

@@ -115,9 +115,9 @@ export class BatchSender {
   }
 
   /** `acknowledged` if the operation waits for a replica, or must stay behind one that does. */
-  #kindAtPrimary({ ack, batch }: Operation, name: string): BatchKind {
+  #kindAtPrimary({ ack, batch, isBatched }: Operation, name: string): BatchKind {
     if (ack !== AckMode.Local) return 'acknowledged'
-    return batch > 0 && batch === this.#collectingFor(name, 'acknowledged')?.number ? 'acknowledged' : 'plain'
+    return isBatched && batch === this.#collectingFor(name, 'acknowledged')?.number ? 'acknowledged' : 'plain'
   }
 
   /** The replica whose batch is the one in `Operation.batch` and would take the read, or `null`. */

@@ -145,7 +145,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
     (named || operation.origin !== '' ? HAS_VERSION : 0) |
     (argument === 0 ? 0 : HAS_ARGUMENT) |
     (comparedBytes === 0 ? 0 : HAS_COMPARED) |
-    (operation.firstSentMs === 0 ? 0 : HAS_FIRST_SENT) |
+    (operation.isResent ? HAS_FIRST_SENT : 0) |
     (maxStaleMs === 0 ? 0 : HAS_MAX_STALE) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)

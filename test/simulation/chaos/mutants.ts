@@ -433,7 +433,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/operation-runner.ts',
-        find: 'operation.firstSentMs !== 0 && this.#mayUndo(operation, state)',
+        find: 'operation.isResent && this.#mayUndo(operation, state)',
         replace: 'false',
       },
     ],
