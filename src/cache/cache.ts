@@ -5,8 +5,9 @@
  * Results come by callback: during the call if this member serves the slot, later if the request
  * was forwarded or had to wait. Hot paths therefore create no promises. Each callback is called
  * exactly once, at the latest after `forwardTimeoutMs` and the time on the network, with an error
- * from `model/errors.ts` if necessary. A wait for room (`response-room.ts`) has no time limit. An
- * `Outcome` and its entry are valid until the callback returns or calls the cache again.
+ * from `model/errors.ts` if necessary. A wait for memory for a large response (`response-room.ts`)
+ * has no time limit. An `Outcome` and its entry are valid until the callback returns or calls the
+ * cache again.
  *
  * The limits for keys and values are checked here, so they are equal for all protocols. A rejected
  * request has changed nothing.
@@ -46,14 +47,14 @@ export interface SetRequest {
   readonly kind: ValueKind
   /** Time to live in ms. `null` for none. */
   readonly ttlMs: number | null
-  /** The result of `tagList`. Default: no tags. */
+  /** The tags, encoded by `tagList`. Default: no tags. */
   readonly tags?: Buffer
   /** Default: `AckMode.Local`. */
   readonly ack?: AckMode
   readonly requester?: Requester | null
 }
 
-/** Executes an operation of an atomic request. */
+/** Executes one operation of a script or transaction synchronously, and returns its outcome. */
 export type Execute = (operation: Operation) => Outcome
 
 /** Executes an encoded atomic request in a database, like `AtomicRequest.run`. Must not throw. */
@@ -67,46 +68,54 @@ export type AtomicHandler = (
 export interface AtomicRequest {
   /** The keys that `run` may use. At most 10,000. */
   readonly keys: readonly Buffer[]
-  /** Further keys, of any database (see `model/stored-key.ts`). */
+  /** Further keys that `run` may use, with the prefix of their database (`model/stored-key.ts`). */
   readonly storedKeys?: readonly Buffer[]
-  /** The operations may need more memory than they free, so an overdrawn store refuses writes. */
+  /**
+   * True if the operations may need more memory than they free. A store that is already over its
+   * memory limit then refuses their writes.
+   */
   readonly stores: boolean
   /** When the writes count as acknowledged. */
   readonly ack: AckMode
   readonly requester: Requester | null
-  /** The request begins when this has room for results of an unknown size. */
+  /**
+   * Backpressure: the request begins only when this room has memory for a result of unknown size.
+   */
   readonly room?: ResponseRoom | null
   readonly timing?: Timing
-  /** The `Operation.origin` of all operations. */
+  /** Identifies the client to observers of changes. Becomes the `origin` of each operation. */
   readonly origin: string
   /**
    * Executes operations synchronously with `execute`, which throws a `CacheError` for an operation
    * over a limit. What was written before an exception stays. With keys of several slots, `run` may
-   * be called several times, also with guessed outcomes. Only the last call counts, so `run` must
-   * have no other effects.
+   * be called several times, also with predicted outcomes (speculative execution). Only the last
+   * call counts, so `run` must have no other effects.
    *
    * With keys of one slot, `run` may return a promise, which must not reject. The slot is then
    * locked and `execute` stays valid until it resolves. Replicas get the later writes one by one.
    */
   readonly run: (execute: Execute) => Promise<void> | void
   /**
-   * If all keys are in one slot of another member, its `AtomicHandler` gets the encoded request
-   * instead of a call of `run`, and `onResult` gets what the handler returns.
+   * Serializes the request. If all keys are in one slot of another member, `run` is not called.
+   * That member's `AtomicHandler` gets these bytes instead, and `onResult` gets its result.
    */
   readonly encode: () => Buffer
   readonly onResult: (result: Buffer) => void
-  /** After an error, nothing was written, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`. */
+  /**
+   * Called at the end. Any error but `OUTCOME_UNKNOWN` and `NOT_CONFIRMED` means nothing was
+   * written.
+   */
   readonly done: (error: CacheError | null) => void
 }
 
 export interface SetManyResult {
   readonly set: number
   /**
-   * Keys that were not written, or not acknowledged as requested, in the order of the request, and
-   * the first reason. Empty on success.
+   * The keys that were not written, or not acknowledged as requested, in the order of the request.
+   * Empty on success. `error` is the first reason.
    */
   readonly failed: readonly Buffer[]
-  /** Those of `failed` that were written but not acknowledged in time. */
+  /** The keys in `failed` that were written, but not acknowledged in time. */
   readonly unconfirmed: readonly Buffer[]
   readonly error: CacheError | null
 }
@@ -114,14 +123,16 @@ export interface SetManyResult {
 export interface ScanQuery {
   readonly prefix: Bytes
   readonly suffix: Bytes
-  /** Only keys above this one in byte order. */
+  /** The scan returns only keys that sort after this key in byte order. `null`: from the start. */
   readonly after: Bytes | null
-  /** False: returns keys with empty values. */
+  /** Whether entries include their values. If false, all values are empty. */
   readonly values: boolean
 }
 
 export interface ScanPage {
-  /** In ascending order, above those of earlier pages. The receiver owns the entries. */
+  /**
+   * The entries in ascending order of keys, after those of earlier pages. The caller may keep them.
+   */
   readonly entries: readonly Entry[]
   /** True for the last page. */
   readonly done: boolean
@@ -132,22 +143,22 @@ export interface ScanPage {
  * returned exactly once, also while slots move.
  */
 export interface Scan {
-  /** Returns the next page. Must not be called again before `done`. */
+  /** Passes the next page to `done`. Must not be called again before `done` was called. */
   next(done: Done<ScanPage>): void
-  /** Ends the scan. A running `next` is not answered. */
+  /** Ends the scan. A call of `next` that is in progress never calls back. */
   close(): void
 }
 
 /** A page of a cursor scan. */
 export interface SlotPage {
-  /** Without values, except for an export. The receiver owns the entries. */
+  /** The entries have no values, except in an export. The caller may keep them. */
   readonly entries: readonly Entry[]
   /** The cursor of the next page. 0 at the end. */
   readonly cursor: number
 }
 
 export interface FlushResult {
-  /** Members that did not answer. Their entries may return. */
+  /** The members that did not answer. Flushed entries that they hold may reappear. */
   readonly unreached: readonly string[]
 }
 
@@ -157,7 +168,7 @@ export interface FlushResult {
  */
 export type Subscriber = (channel: Buffer, message: Buffer) => number
 
-/** Both numbers include expired keys that were not removed yet. */
+/** The size of one database. Both numbers include expired keys that were not removed yet. */
 export interface DatabaseSize {
   readonly keys: number
   /** Keys with an expiry. */
@@ -169,15 +180,15 @@ export interface Cluster {
   /** With `persistSync: always`, waits until the writes on this member are on its disk. */
   sync(done: (error: CacheError | null) => void): void
   /**
-   * True if this member is the only one. Then all calls of a `Cache` except `scan`, writes of
-   * large values and requests that wait for room call back immediately.
+   * True if this member is the only one. All methods of a `Cache` then call back synchronously,
+   * except for `scan`, writes of large values and requests that wait for response memory.
    */
   readonly alone: boolean
 
   /** The names of the other live members, including those that are stopping. */
   readonly others: readonly string[]
 
-  /** When this turn of the event loop began, in ms of a monotonic clock. For `confirm`. */
+  /** The monotonic time in ms, cached at the start of this event-loop turn. See `confirm`. */
   readonly cachedNowMs: number
 
   /**
@@ -188,9 +199,10 @@ export interface Cluster {
   publish(channel: Buffer, message: Buffer, done: Done<number>): void
 
   /**
-   * Asks other members, and returns their responses in no order. A question may arrive twice. A
-   * member that leaves or dies meanwhile has no response. `TRY_AGAIN` if another one has not
-   * responded within `forwardTimeoutMs`. Without members, `done` is called immediately.
+   * Sends a request to other members, and returns their responses in any order. A member may get
+   * the request twice. A member that leaves or dies meanwhile is left out. Fails with `TRY_AGAIN`
+   * if a live member has not responded within `forwardTimeoutMs`. If `members` is empty, `done` is
+   * called immediately.
    */
   ask<Q, R>(members: readonly string[], call: Call<Q, R>, question: Q, done: Done<readonly R[]>): void
 
@@ -200,7 +212,9 @@ export interface Cluster {
   /** The size of each database. Every key of the cluster counts once. */
   sizes(done: Done<readonly DatabaseSize[]>): void
 
-  /** The same for the slots that this member is primary of. O(slots). */
+  /**
+   * The size of each database, counting only the slots that this member is primary of. O(slots).
+   */
   sizesHere(): readonly DatabaseSize[]
 
   /** Receives the messages of all members. Returns a function that ends the subscription. */
@@ -209,8 +223,8 @@ export interface Cluster {
   /**
    * Reports the changes of all keys of all databases and members to `listener`, until the returned
    * function is called. `ready` is called when the reports begin: during this call if this member
-   * hears of all changes already, else within a second. What is read after `ready` is followed by a
-   * report if it changes, or by a reset, within little more than a second.
+   * already receives all changes, else within a second. If a key changes after `ready`, the
+   * listener gets a report or a reset within little more than a second.
    *
    * A report can overtake the outcome of a read that another member executes. So a listener that
    * keeps values must discard those whose key was reported while they were being read.
@@ -218,10 +232,10 @@ export interface Cluster {
   observe(listener: ChangeListener, ready: () => void): () => void
 
   /**
-   * Waits until `wanted` replicas have everything that was written to these slots since `sinceMs`,
-   * or until `timeoutMs` have passed. Returns the smallest number of replicas among the slots.
-   * `sinceMs` is the value of `cachedNowMs` at the first of the writes. A slot that had a failover since
-   * then may have lost the write and counts as 0.
+   * Implements WAIT: waits until `wanted` replicas have everything that was written to these slots
+   * since `sinceMs`, or until `timeoutMs` have passed. Returns the smallest number of replicas
+   * among the slots. `sinceMs` is the value of `cachedNowMs` at the first of the writes. A slot
+   * that had a failover since then may have lost the write and counts as 0.
    */
   confirm(
     slots: Iterable<number>,
@@ -232,15 +246,18 @@ export interface Cluster {
   ): void
 }
 
-/** All keys of a database that is not sharded, at its primary. */
+/** Synchronous access to all keys of an unsharded database, at the primary of its single slot. */
 export interface LocalKeys {
-  /** Including expired keys that were not removed yet. O(1). */
+  /** The number of keys, including expired keys that were not removed yet. O(1). */
   readonly size: number
 
   /** Whether this member may still execute operations. An atomic request asks after each pause. */
   readonly isOwned: boolean
 
-  /** `null` without keys, and perhaps if nearly all have expired. */
+  /**
+   * Returns `null` if the database is empty. May also return `null` if nearly all keys have
+   * expired.
+   */
   randomKey(): Buffer | null
 
   /**
@@ -249,80 +266,85 @@ export interface LocalKeys {
    */
   visit(prefix: Buffer, visit: (entry: Entry) => boolean): void
 
-  /** Deletes all keys here, and soon in the other copies. Throws `CacheError`. */
+  /** Deletes all keys on this member at once, and soon on the replicas. Throws `CacheError`. */
   flush(): void
 }
 
 /** One database of the cache. */
 export interface Cache {
-  /** Its number, from 0 to 15. */
+  /** The number of this database, from 0 to 15. */
   readonly database: number
 
-  /** Only for an atomic request whose keys are all in databases that are not sharded. */
+  /**
+   * Synchronous access to all keys. Only a script or transaction whose keys are all in unsharded
+   * databases may use it.
+   */
   readonly local: LocalKeys
 
   readonly limits: Limits
 
   /**
-   * The `Operation.maxStaleMs` for reads of clients that name no limit. Protocol servers apply it,
-   * because only they know which reads prepare a write.
+   * The default of `Operation.maxStaleMs`: how old the data of a replica may be for a read.
+   * Protocol servers apply it, because only they know which reads are part of a read-modify-write.
    */
   readonly maxStaleMs: number
-  /** The `Operation.ack` for writes of clients that name none. Protocol servers apply it. */
+  /** The default of `Operation.ack`, if a client specifies no mode. Protocol servers apply it. */
   readonly ack: AckMode
 
   /** The members and the slots that they serve. */
   readonly topology: Topology
 
-  /** Shared by all databases. */
+  /** Cluster-wide services such as publish and WAIT. All databases share this object. */
   readonly cluster: Cluster
 
-  /** Whether this member has memory for a further small value, or may evict others. */
+  /** Whether the store can take another small value, in free memory or by evicting entries. */
   readonly hasRoom: boolean
 
-  /** Milliseconds since 1970 by the clock that decides about expiry. */
+  /** The time that decides whether entries have expired, in ms since 1970. */
   readonly nowMs: number
 
-  /** How far the times of versions and removals are ahead of `nowMs`. Usually 0. */
+  /** How many ms the timestamps of versions and removals are ahead of `nowMs`. Usually 0. */
   readonly stampLeadMs: number
 
-  /** The `error` of an outcome becomes the error of `done`. */
+  /** Executes one operation at the primary of its key. If it fails, `done` gets a `CacheError`. */
   execute(operation: Operation, done: Done<Outcome>): void
 
   /**
-   * Whether `execute` would now execute the operation after all unanswered ones of the same caller
-   * on the same slot. The operation must have the `batch` of the latest of them. If false, the
-   * caller must wait for the responses.
+   * For pipelining: whether `execute` would now keep this operation behind the caller's unanswered
+   * operations on the same slot. The caller first copies `Operation.batch` from the latest of
+   * those. If the result is false, the caller must wait for their responses.
    */
   keepsOrder(operation: Operation): boolean
 
   /**
-   * Executes requests in order until one cannot be answered at once without an error. Returns the
-   * number of executed requests. The keys and values of plain reads and writes must be within the
-   * limits. `each` gets the outcomes of operations.
+   * Fast path: executes the requests of a batch in order, and stops at the first one that would
+   * have to wait or would fail. Returns the number of executed requests. `responses` gets the
+   * results of plain GETs and SETs, whose sizes the caller has checked. `each` gets the others.
    */
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number
 
   /**
    * Executes operations in order and without interruption, on keys of any slots. An operation that
-   * fails (see `Outcome.error`) does not stop the others. `Op.Require` skips operations that
-   * depend on it. `each` is called in order for every operation that was not skipped, before
-   * `done`. After an error, nothing was executed, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`.
-   * The strongest requested acknowledgement applies to all. If an operation may return a value, the
-   * transaction begins when the `room` of that operation has room for results of an unknown size.
+   * fails (see `Outcome.error`) does not stop the others. `Op.Require` skips operations that depend
+   * on it. `each` is called in order for every operation that was not skipped, before `done`. After
+   * an error, nothing was executed, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`. The strongest
+   * requested acknowledgement applies to all. If an operation may return a value, the transaction
+   * first waits until the `room` of that operation has memory for a result of unknown size.
    *
    * Keys of one slot cost one message to its primary. Keys of several slots are locked first (see
    * `locks/cross-slot.ts`).
    */
   transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void
 
-  /** Executes a function of several operations without interruption, on keys of any slots. */
+  /** Executes a script or transaction without interruption. Its keys may be in any slots. */
   atomically(request: AtomicRequest): void
 
   /** Sets the function that executes the atomic requests of other members. */
   handleAtomic(handler: AtomicHandler): void
 
-  /** Checks all requests before it writes any. Each key is then written independently. */
+  /**
+   * Writes several keys. Checks the limits of all requests first, then writes each independently.
+   */
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>, timing?: Timing | null): void
 
   scan(query: ScanQuery): Scan
@@ -330,15 +352,14 @@ export interface Cache {
   /**
    * Returns a page of about `count` keys (1 to 100,000) in the order of slots. `cursor` is 0 or the
    * result of an earlier page from any member. Keys that exist from the first to the last page are
-   * returned exactly once, also while slots move. Cursors are integers below 2^48.
+   * returned exactly once, even while slots move. Cursors are integers below 2^48.
    */
   scanSlots(cursor: number, count: number, done: Done<SlotPage>): void
 
   /**
    * Returns a page of the entries of all databases, with values and stored keys (see
-   * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of
-   * one slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several
-   * pages.
+   * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. A slot of up to
+   * 10,000 entries and 8 MiB is read as a consistent snapshot. A larger slot takes several pages.
    */
   exportSlots(cursor: number, done: Done<SlotPage>): void
 
@@ -348,21 +369,27 @@ export interface Cache {
   /** A random key, or `null` if there is none. */
   randomKey(done: Done<Buffer | null>): void
 
-  /** Another database of the same cache, from 0 to 15. */
+  /** Returns the database with this number, from 0 to 15. */
   select(database: number): Cache
 
   /** Deletes all keys of all databases. See `flush`. */
   flushAll(done: Done<FlushResult>): void
 
-  /** Deletes all keys that were written before. After an error, nothing was deleted. */
+  /**
+   * Deletes all keys of this database that were written before the call. After an error, nothing
+   * was deleted.
+   */
   flush(done: Done<FlushResult>): void
 
   /**
-   * Makes all keys of a group invisible that were written before, and removes them soon. After an
-   * error, nothing was invalidated.
+   * Hides all keys with a prefix or with tags that were written before the call, and removes them
+   * in the background. After an error, nothing was invalidated.
    */
   invalidate(group: KeyGroup, done: Done<FlushResult>): void
 
-  /** The number of keys of a group. Reads all keys with the prefix, and for tags all keys. */
+  /**
+   * Counts the keys with a prefix or with tags. Reads every key with the prefix, or for tags all
+   * keys.
+   */
   count(group: KeyGroup, done: Done<number>): void
 }

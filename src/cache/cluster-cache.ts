@@ -142,14 +142,14 @@ export class ClusterCache {
   #executeConfirmed(operation: Operation, slot: number, done: Done<Outcome>): void {
     operation.batch = EXECUTED
     this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
-      // This error comes at once, so the operation is still that of the caller.
+      // `NoRoomError` is reported synchronously, so the caller has not reused `operation` yet.
       if (error instanceof NoRoomError) this.#router.runWithRoom(this.#requestFor(operation, slot, done), error.bytes)
       else if (error === null) done(null, outcome)
       else done(error, null)
     })
   }
 
-  /** RENAME and COPY between two slots. */
+  /** Executes a RENAME or COPY whose keys are in different slots, as a transaction. */
   #executeAcross(operation: Operation, done: Done<Outcome>): void {
     operation.batch = 0
     let result: Outcome
@@ -222,7 +222,8 @@ export class ClusterCache {
     if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
     else if (!mayRunHere) this.#transactAcross(list, room, counted, done)
     else {
-      // Locks would copy the old values, and limit their size.
+      // All slots are here, but a large write must wait for memory. Slot locks are avoided, because
+      // they copy the old values and limit their size.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
       this.#largeWrites.wait(slot, largestBytes, () => {
         if (!areAllHere() || requesterOf(list)?.gone === true) this.#transactAcross(list, room, counted, done)
@@ -231,7 +232,7 @@ export class ClusterCache {
     }
   }
 
-  /** Executes operations on several slots, with locks. They own their bytes. */
+  /** Executes operations on several slots with two-phase locking. The caller has copied `list`. */
   #transactAcross(list: readonly Operation[], room: ResponseRoom | null, each: OnOutcome, done: Finished): void {
     let outcomes: [number, Outcome][] = []
     let refusal: ReturnType<OperationRunner['refusalOf']> = null
@@ -320,7 +321,7 @@ export class ClusterCache {
     })
   }
 
-  /** Routes may have changed, so waiting requests are tried again. */
+  /** Retries the requests that wait for a primary. Called when routes may have changed. */
   routesChanged(): void {
     this.#router.retryQueued()
   }
@@ -341,7 +342,10 @@ export class ClusterCache {
     this.#router.run(this.#requestFor(operation, slot, done))
   }
 
-  /** A request with a copy of the operation, which later ones of the caller must wait for. */
+  /**
+   * Wraps a copy of the operation in a request for the router. The request is in no batch, so later
+   * operations of the caller on this slot must wait for its response.
+   */
   #requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     operation.batch = 0
     const value = buffers.take(operation.valueEnd - operation.valueStart)
@@ -352,7 +356,9 @@ export class ClusterCache {
     })
   }
 
-  /** Sends a read to a copy in this zone. Returns false, without any effect, if there is none. */
+  /**
+   * Sends a read to a replica in this zone. Returns false, without any effect, if there is none.
+   */
   #askCopy(operation: Operation, slot: number, primary: string | null, done: Done<Outcome>): boolean {
     const reads = this.#replicaReads
     const name = operation.isBatched ? this.#batches.copyOf(operation) : reads.nearbyCopy(operation, slot, primary)
@@ -360,14 +366,14 @@ export class ClusterCache {
     return this.#batches.send(operation, slot, name, done, reads.limitElsewhereMs(operation, slot))
   }
 
-  /** Whether this member is primary and has all entries of the slot. */
+  /** Whether this member is the primary of the slot, and may execute its requests now. */
   #isWhollyHere(slot: number): boolean {
     return this.#ownership.isPrimary(slot) && this.#ownership.admission(slot) === 'execute'
   }
 
-  /** Whether the replica of the slot here may answer in place of the primary. */
+  /** Whether this member's replica of the slot may answer the read in place of the primary. */
   #mayReadHere(operation: Operation, slot: number): boolean {
-    // A read after an operation that is on its way to another member must follow it.
+    // A read must not overtake an earlier operation of its caller that is being forwarded.
     if (!acceptsReplica(operation) || operation.isBatched) return false
     const mayRead = this.#replicaReads.mayReadHere(slot, operation.maxStaleMs)
     if (mayRead) this.#counters.replicaReadsServedTotal++

@@ -1,4 +1,4 @@
-/** What the parts of the cache share. `node.ts` and tests create it. */
+/** The dependencies that all parts of the cache share. `node.ts` and tests provide them. */
 import type { Clock } from '../lib/clock.ts'
 import type { Random } from '../lib/random.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'

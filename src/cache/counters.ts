@@ -8,12 +8,12 @@ export class Counters {
   hitsTotal = 0
   setsTotal = 0
   deletesTotal = 0
-  /** All other operations, including those in transactions. */
+  /** Operations other than reads, SETs and DELETEs, including those in transactions. */
   otherOperationsTotal = 0
   transactionsTotal = 0
   /**
-   * Reads with a maximum staleness at members that are not primary: answered by a replica here, or
-   * forwarded.
+   * Reads that accept stale data and arrived at a member that is not their primary. The first
+   * counter has those that the local replica answered, the second those that were forwarded.
    */
   replicaReadsServedTotal = 0
   replicaReadsForwardedTotal = 0
@@ -25,7 +25,7 @@ export class Counters {
   /** Requests that were sent to another member, and those of them that went to another zone. */
   forwardedTotal = 0
   crossZoneTotal = 0
-  /** Requests of other members for slots of another primary. */
+  /** Forwarded requests that this member has refused, because it is not their primary. */
   refusedTotal = 0
   retriedTotal = 0
   timedOutTotal = 0

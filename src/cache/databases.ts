@@ -45,7 +45,7 @@ import type { Topology } from './topology/topology.ts'
 
 const NO_KEYS: readonly Buffer[] = []
 
-/** The client's key of an entry, in place. */
+/** Removes the database prefix from the key of an entry, in place, to get the client's key. */
 function restoreKey(entry: Entry): Entry {
   return entry.key[entry.keyStart] === 0 ? entry.setKey(entry.key, entry.keyStart + PREFIX_BYTES, entry.keyEnd) : entry
 }
@@ -67,10 +67,10 @@ export class Database implements Cache {
   readonly #commands: ClusterCommands
   readonly #orderedScan: OrderedScan
   readonly #cursorScan: CursorScan
-  /** Databases for Redis clients, which may use an empty key. */
+  /** The databases that `select` has returned, by number. Only these accept the empty key. */
   readonly #selected: Database[]
   readonly #isSelected: boolean
-  /** Reused by `setMany`. */
+  /** A scratch operation that `setMany` reuses to check each request against the limits. */
   readonly #checked = new Operation()
   readonly #checkSlice: TimeSlice
 
@@ -166,7 +166,7 @@ export class Database implements Cache {
     this.#checkAndSet(requests, 0, done, timing)
   }
 
-  /** The requests before `from` have been checked. */
+  /** Checks the requests from index `from` on, in time slices. If all pass, writes all requests. */
   #checkAndSet(requests: readonly SetRequest[], from: number, done: Done<SetManyResult>, timing: Timing | null): void {
     const slice = this.#checkSlice.begin()
     const operation = this.#checked
@@ -186,7 +186,7 @@ export class Database implements Cache {
     }
   }
 
-  /** Writes the requests that remain after `set` others. */
+  /** Writes `requests` one by one. `set` is the number of earlier keys that are written already. */
   #setEach(requests: readonly SetRequest[], set: number, done: Done<SetManyResult>, timing: Timing | null): void {
     let open = requests.length
     let firstError: CacheError | null = null
@@ -270,13 +270,13 @@ export class Database implements Cache {
     return tags.map((tag) => hashTag(this.database, tag))
   }
 
-  /** Sets the stored keys of an operation. Has no effect on an operation that has them. */
+  /** Adds this database's prefix to the keys of an operation, where they need one. Idempotent. */
   #storeKeys(operation: Operation): void {
     const { code, key, keyStart, keyEnd } = operation
     const hasTwoKeys = code === Op.Rename || code === Op.Copy
     const isPlain = this.database === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain) return
-    // The cache refuses empty keys.
+    // Only a database from `select` accepts the empty key. Without a prefix, the cache refuses it.
     const hasEmptyKey = keyEnd === keyStart || (hasTwoKeys && operation.valueEnd === operation.valueStart)
     if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.database)
   }

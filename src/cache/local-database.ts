@@ -1,6 +1,6 @@
 /**
- * Local database: a database that is not sharded, at its primary. An atomic request cannot wait for
- * other members or later turns, so it uses this for the commands on all keys.
+ * Local database: synchronous commands on all keys of an unsharded database, at its primary. A
+ * script or transaction uses them, because it cannot wait for other members or later turns.
  */
 
 import { Entry } from '../model/entry.ts'

@@ -3,8 +3,8 @@
  * shape, so that hot paths can reuse one object. The cache copies what it needs before `execute`
  * returns.
  *
- * An operation is atomic and creates one version. Conditions are checked where and when it is
- * executed.
+ * An operation is atomic and creates one version. The primary checks its condition during
+ * execution, so a read-modify-write such as INCR needs no lock.
  */
 
 import { NO_BYTES } from '../lib/bytes.ts'
@@ -26,7 +26,7 @@ export const Op = codes('Op', {
   /**
    * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the
    * replaced entry. `tags` replace those of the entry, except with `Flag.KeepTags`. All other
-   * operations keep them.
+   * operations keep the tags.
    */
   Set: 2,
   /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -42,7 +42,7 @@ export const Op = codes('Op', {
    * `Flag.KeepOldExpiry`, a new expiry applies only if there is none.
    */
   Increment: 5,
-  /** Adds a fraction as `Increment` adds an integer, with the 80-bit arithmetic of Redis. */
+  /** Like `Increment` for floating-point numbers, with the 80-bit arithmetic of Redis. */
   IncrementFloat: 6,
   /** Appends `value`. The result is a string with the same expiry. */
   Append: 7,
@@ -72,36 +72,36 @@ export const Op = codes('Op', {
    */
   BitField: 13,
   /**
-   * Executes a command that reads or writes a collection: `value` is the command (see
-   * `collections/runner.ts`). The outcome has its number in `count` and its strings in the value of
-   * `entry`.
+   * Executes a command that reads or writes a collection. `value` is the encoded command (see
+   * `collections/runner.ts`). The outcome has the numeric result in `count`, and the returned
+   * strings in the value of `entry`.
    */
   ReadCollection: 14,
   WriteCollection: 15,
   /**
-   * Returns the entry. If it is missing or expires within `refreshMs`, and nobody has the lease of
-   * the key, grants the lease until the given expiry and returns its `token`. With
-   * `Condition.IfLease`, ends the lease instead.
+   * Reads the entry. If it is missing or expires within `refreshMs`, and no client has the key's
+   * lease, grants a lease until the given expiry and returns its `token`. With `Condition.IfLease`,
+   * releases the lease instead. See `stampede-leases.ts`.
    */
   Lease: 16,
 })
 export type Op = CodeOf<typeof Op>
 
-/** What happens to the expiry. */
+/** How a write changes the expiry of its key. */
 export const ExpiryMode = codes('ExpiryMode', {
   None: 0,
-  /** Keeps the expiry. None for a new key. */
+  /** Keeps the key's expiry. A new key gets none. */
   Keep: 1,
-  /** `expiryMs` from now, by the clock of the primary. */
+  /** The key expires `expiryMs` from now, by the clock of the primary. */
   In: 2,
-  /** At `expiryMs`, in ms since 1970. */
+  /** The key expires at `expiryMs`, in ms since 1970. */
   At: 3,
 })
 export type ExpiryMode = CodeOf<typeof ExpiryMode>
 
 /**
- * The latest expiry in ms since 1970. Times have 48 bits in the store and in messages, and half of
- * that is the year 6429.
+ * The latest allowed expiry in ms since 1970, which is in the year 6429. It is half the range of
+ * the 48 bits that times have in the store and in messages.
  */
 export const MAX_EXPIRY_MS = 2 ** 47
 
@@ -118,8 +118,8 @@ export const Condition = codes('Condition', {
   /** There is no entry, or it has another version. */
   UnlessVersion: 4,
   /**
-   * For EXPIRE: there is no expiry; there is one; the new one is later; the new one is earlier. No
-   * expiry counts as infinitely late.
+   * The next four conditions are NX, XX, GT and LT of EXPIRE in Redis. A key without an expiry
+   * counts as expiring infinitely late.
    */
   IfPersistent: 5,
   IfVolatile: 6,
@@ -152,11 +152,16 @@ export const Flag = flags('Flag', {
   NoValue: 2,
   /** Does not count as an access for eviction. */
   NoTouch: 4,
-  /** For GET with `NoValue`: a key without a value gets a version too (`store/missing-keys.ts`). */
+  /**
+   * For GET with `NoValue`: a missing key gets a version too, so that WATCH can detect a change
+   * (`store/missing-keys.ts`).
+   */
   Watch: 8,
-  /** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
+  /**
+   * Also returns collections, in their stored encoding. Without this flag, they are `WRONG_TYPE`.
+   */
   AnyType: 64,
-  /** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
+  /** Makes RENAME act as MOVE of Redis: a missing source is no error, but an equal target is. */
   MayBeMissing: 32,
   /** For INCREMENT: the new expiry applies only if the entry has none. */
   KeepOldExpiry: 128,
@@ -175,22 +180,24 @@ export const AckMode = codes('AckMode', {
 })
 export type AckMode = CodeOf<typeof AckMode>
 
-/** By the word of clients and of the option `ack`. */
+/** The acknowledgement modes by the names that clients and the option `ack` use. */
 export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>([
   ['local', AckMode.Local],
   ['replica', AckMode.Replica],
   ['all', AckMode.All],
 ])
 
-/** `Operation.batch`: this member has executed the operation and waits for its acknowledgement. */
+/**
+ * A value of `Operation.batch`: the operation was executed here, and awaits a replica or the disk.
+ */
 export const EXECUTED = -1
 
 /** Limit for the staleness that a read may accept. */
 export const MAX_STALE_MS = 86_400_000
 
 /**
- * A flush also deletes entries that are written in this time after it, while it reaches the
- * members. Versions are ahead of the clock by as much.
+ * A flush also deletes entries that are written up to this long after it began, which covers the
+ * time it needs to reach all members. Versions may then be ahead of the clock by this much.
  */
 export const FLUSH_MARGIN_MS = 200
 
@@ -201,14 +208,20 @@ export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
 export interface Requester {
   /** The client has closed its connection, or its deadline has passed. */
   readonly gone: boolean
-  /** Its writes on this member do not wait for the disk, because it calls `Cluster.sync` later. */
+  /**
+   * True if the client calls `Cluster.sync` later, so its single writes need not wait for the disk.
+   */
   readonly syncsLater?: boolean
 }
 
-/** For `Operation.maxResultBytes`: above all results, and a small integer for V8. */
+/**
+ * The `maxResultBytes` that means no limit. It exceeds any result and is still a V8 small integer.
+ */
 const NO_LIMIT = 2 ** 30 - 1
 
-/** The inherited version is the one that a condition refers to. */
+/**
+ * A request for one key. The inherited version fields hold the version that `condition` compares.
+ */
 export class Operation extends Item {
   code: Op = Op.Get
   flags: Flags = 0
@@ -224,35 +237,35 @@ export class Operation extends Item {
   comparedBytes = 0
   /** For LEASE: an entry that expires within this time is due for a refresh. */
   refreshMs = 0
-  /** For SET: what observers are told. `null`: that the key was set. */
+  /** For SET: the keyspace event that observers get. `null`: the normal event of a SET. */
   event: EventCode | null = null
   /** For reads: the maximum staleness of a replica that may respond. 0: only the primary. */
   maxStaleMs = 0
   /**
-   * Set by `Cache.execute` if it does not answer at once: the number of the batch that takes the
-   * operation to its primary, `EXECUTED`, or 0. Before the caller starts another operation on the
-   * same slot without waiting, it copies this number into that operation and calls
-   * `Cache.keepsOrder`.
+   * Keeps pipelined operations in order. If `Cache.execute` does not answer at once, it sets this
+   * field to the number of the batch that forwards the operation, to `EXECUTED`, or to 0. To start
+   * another operation on the same slot without waiting, the caller copies this value into that
+   * operation and calls `Cache.keepsOrder`.
    */
   batch = 0
   /**
-   * For a write that is repeated after its response was lost: when it was first sent, in ms since
-   * 1970. If it was executed then, it got a later version. Otherwise 0.
+   * For a write that is resent after its response was lost: when it was first sent, in ms since
+   * 1970. If that first attempt was executed, its version is later than this time. Otherwise 0.
    */
   firstSentMs = 0
   requester: Requester | null = null
-  /** Where a result above `maxResultBytes` can get room. */
+  /** Reserves response memory for a result that is larger than `maxResultBytes`. */
   room: ResponseRoom | null = null
-  /** A larger result without room fails the operation with `RESPONSE_TOO_LARGE`. */
+  /** A larger result fails with `RESPONSE_TOO_LARGE`, unless `room` can reserve memory for it. */
   maxResultBytes = NO_LIMIT
-  /** The stopwatch of the client's request. */
+  /** Measures the phases of the client's request, for the slow log and traces. */
   timing: Timing | null = null
   /**
-   * Identifies the client to observers of changes, so that it does not hear of its own. Usually
-   * empty.
+   * Identifies the client to observers of changes, so that it is not notified of its own writes.
+   * Usually empty.
    */
   origin = ''
-  /** The keys are stored keys (see `model/stored-key.ts`). Set by `Cache.execute`. */
+  /** True once `storeKeys` has added the database prefix to the keys (`model/stored-key.ts`). */
   isStored = false
   /** For RENAME and COPY: the database of the second key. `null`: the same. */
   targetDatabase: number | null = null
@@ -267,23 +280,31 @@ export class Operation extends Item {
     return this.firstSentMs !== 0
   }
 
-  /** The response to the message with this operation was lost. Sets `firstSentMs`. */
+  /** Records that the message sent at `sentMs` got no response. Marks a SET or DELETE as resent. */
   lostSince(sentMs: number): void {
     if (this.code === Op.Set || this.code === Op.Delete) this.firstSentMs ||= sentMs
   }
 
-  /** A result that is not small needs room from now on. */
+  /**
+   * Makes any result above `SMALL_RESULT_BYTES` depend on memory from `room`, unless that is
+   * `null`.
+   */
   setRoom(room: ResponseRoom | null): void {
     this.room = room
     if (room !== null) this.maxResultBytes = SMALL_RESULT_BYTES
   }
 
-  /** Whether the result has a limit of its own, which is above that of a small one. */
+  /**
+   * Whether memory was reserved for a large result, so that `maxResultBytes` is a specific limit.
+   */
   get hasRoom(): boolean {
     return this.maxResultBytes > SMALL_RESULT_BYTES && this.maxResultBytes < NO_LIMIT
   }
 
-  /** Room was made for a result of this size, which may have grown by the next attempt. */
+  /**
+   * Records that memory was reserved for a result of `bytes`. The limit is twice that, because the
+   * value may grow before the next attempt.
+   */
   madeRoom(bytes: number): void {
     this.maxResultBytes = Math.min(NO_LIMIT - 1, Math.max(SMALL_RESULT_BYTES, 2 * bytes))
   }
@@ -329,7 +350,7 @@ export class Operation extends Item {
     return slotIn(this.targetDatabase ?? database, value, valueStart, valueEnd)
   }
 
-  /** Binds the operation to a database, whichever cache executes it. */
+  /** Adds the prefix of `database` to the keys, unless they have been converted already. */
   storeKeys(database: number): void {
     if (this.isStored) return
     this.setKey(storedKey(database, this.keyBytes()))
@@ -343,7 +364,7 @@ export class Operation extends Item {
     return this
   }
 
-  /** An independent copy that owns its bytes. Its value is written to the start of `value`. */
+  /** Returns a deep copy. The copy's value is stored at the start of the buffer `value`. */
   copy(value: Buffer = Buffer.allocUnsafe(this.valueEnd - this.valueStart)): Operation {
     const copy = new Operation()
       .reset(this.code)
@@ -372,12 +393,14 @@ export class Operation extends Item {
   }
 }
 
-/** What an entry costs, and how it is used. */
+/** The memory and the access statistics of an entry, as `Op.Describe` returns them. */
 export interface Usage {
   readonly memoryBytes: number
   /** Time since the last access. */
   readonly idleMs: number
-  /** The number of reuses, 0 to 3. `null` if the eviction policy ignores them. */
+  /**
+   * How often the entry was accessed again, 0 to 3. `null` if the eviction policy does not count.
+   */
   readonly frequency: number | null
 }
 
@@ -405,11 +428,13 @@ export interface Outcome {
   readonly count: number
   /** For REQUIRE: whether its condition holds. */
   readonly requirementMet: boolean
-  /** For DESCRIBE, if the key has a live entry. */
+  /**
+   * For DESCRIBE: the memory and access statistics of the entry. `null` if the key does not exist.
+   */
   readonly usage: Usage | null
   /** For LEASE: the token, if the lease was granted. */
   readonly token: Version | null
-  /** In a transaction over several slots: the time that decides about expiry, in ms since 1970. */
+  /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */
   readonly nowMs?: number
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
@@ -420,7 +445,7 @@ export interface Outcome {
   readonly writer: string
 }
 
-/** An outcome that can be filled again. */
+/** A mutable outcome, which hot paths reuse. */
 export class Result implements Outcome {
   error: ErrorCode | null = null
   existed = false
@@ -462,15 +487,15 @@ export class Result implements Outcome {
 /** Receives the outcome of operation `index` of a list. */
 export type OnOutcome = (index: number, outcome: Outcome) => void
 
-/** `valueStart` of a request that is an operation. */
+/** Marks a request in `OperationBatch.valueStart` as a full `Operation`, not a plain GET or SET. */
 export const IS_OPERATION = -2
 
 /**
- * Consecutive requests of one client for one key each. Plain reads and writes of strings are
- * positions only, which is the fastest form. Any other request is an operation with the same key.
+ * Consecutive requests of one client, for one key each. A plain GET or SET is stored only as
+ * offsets into the buffer, which is fastest. Any other request also has an `Operation`.
  */
 export class OperationBatch extends RequestBatch {
-  /** By request, for those with `IS_OPERATION`. */
+  /** The operations by request index. Valid only where `valueStart` is `IS_OPERATION`. */
   readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
   /** Plain reads also return collections, as with `Flag.AnyType`. */
   anyType = false
@@ -480,7 +505,7 @@ export class OperationBatch extends RequestBatch {
   maxStaleMs = 0
 }
 
-/** A copy that owns its bytes and stays valid. */
+/** Returns a deep copy of an outcome, which stays valid after the callback has returned. */
 export function copyOutcome(outcome: Outcome): Outcome {
   const { error, existed, written, entry, length, count, requirementMet, usage, token, ms, counter, writer } = outcome
   return {
@@ -508,13 +533,13 @@ export interface OperationRow {
    * what was there before.
    */
   readonly repeatable: boolean
-  /** `value` is a second key. */
+  /** The `value` of the operation is a second key, as in RENAME and COPY. */
   readonly twoKeys: boolean
-  /** The value must not be a collection. */
+  /** The operation fails with `WRONG_TYPE` if the key holds a collection. */
   readonly needsString: boolean
-  /** May store a new value, which needs memory. */
+  /** The operation may store a new value, which needs memory. */
   readonly stores: boolean
-  /** The outcome may have a value or items also without `Flag.WantOld`. */
+  /** The outcome may contain a value or items even without `Flag.WantOld`. */
   readonly returnsValue: boolean
 }
 
@@ -534,11 +559,11 @@ const ROWS = tableOf(Op, {
   BitField: row('bit-field', { needsString: true, stores: true, returnsValue: true }),
   ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsValue: true }),
   WriteCollection: row('write-collection', { stores: true, returnsValue: true }),
-  // If the first attempt was granted, nobody has its token, and the lease expires.
+  // A lease request can be resent. If the lost attempt got the lease, that lease just expires.
   Lease: row('lease', { repeatable: true, returnsValue: true }),
 })
 
-/** `undefined` for an unknown code. */
+/** Returns the properties of an operation code, or `undefined` for an unknown code. */
 export function operationRow(code: Op): OperationRow | undefined {
   return ROWS[code]
 }
@@ -560,7 +585,7 @@ export function returnsValue({ code, flags }: Operation): boolean {
   return (flags & Flag.WantOld) !== 0 || (ROWS[code]?.returnsValue === true && (flags & Flag.NoValue) === 0)
 }
 
-/** The client of a transaction. Its first operations may be requirements, which have none. */
+/** Returns the client of a transaction. Leading `Op.Require` operations have no requester. */
 export function requesterOf(operations: readonly Operation[]): Requester | null {
   return operations.find(({ requester }) => requester !== null)?.requester ?? null
 }
@@ -578,8 +603,8 @@ function row(name: string, properties: Partial<OperationRow>): OperationRow {
 }
 
 /**
- * Checks an operation of another member and the slot that the member has computed. A write to a
- * wrong slot would be lost.
+ * Validates a forwarded operation: its code must be known, and its keys must be in the slot that
+ * the sender named. A write to a wrong slot would be lost.
  */
 export function errorOfForwarded(operation: Operation, slot: number): CacheError | null {
   const { code, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation

@@ -1,4 +1,4 @@
-/** What the cache needs of replication and of the connections to other members. */
+/** The interfaces through which the cache uses replication and calls other members. */
 
 import type { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
@@ -26,21 +26,28 @@ export interface SlotOwnership {
   /** While true, this member must not execute any request. */
   readonly fenced: boolean
   /**
-   * The process was just paused. Nobody knows how old the requests are that are read now. This
-   * member is also fenced.
+   * True just after the process was suspended. Requests that are read now may be arbitrarily old.
+   * This member is also fenced.
    */
   readonly wasPaused: boolean
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
   /** Whether this member knows the time of its cluster and an owner of each slot. */
   readonly hasJoined: boolean
-  /** Whether `executes` may be false for a primary slot, because no majority has confirmed it. */
+  /**
+   * Whether this member is primary of a slot for which it has no valid majority lease. `executes`
+   * is false for such a slot.
+   */
   readonly hasUnconfirmedSlots: boolean
-  /** Whether this member may write to the slot now, also if it is locked. */
+  /** Whether this member may write to the slot now. Unlike `executes`, this ignores slot locks. */
   acceptsWrites(slot: number): boolean
-  /** Maximum age of the replica of the slot here, in ms. Infinite without a usable one. */
+  /**
+   * An upper bound for the staleness of the local replica in ms. Infinite without a usable replica.
+   */
   staleMs(slot: number): number
-  /** Asks the primary to confirm that this member's copy is current, if there is one. */
+  /**
+   * Asks the primary to confirm that this member's replica of the slot is current, if it has one.
+   */
   refreshCopy(slot: number): void
   /** The names of all other live members. */
   otherMembers(): readonly string[]
@@ -55,29 +62,38 @@ export interface SlotOwnership {
   readonly hasLockedSlots: boolean
   /** Whether a replica that still acknowledges writes has a large backlog. O(members). */
   readonly hasCongestedReplica: boolean
-  /** Whether a replica exceeds its memory limit, because atomic units were admitted. O(members). */
+  /** Whether a replica is over its memory limit, which atomic units may cause. O(members). */
   readonly hasReplicaOverLimit: boolean
-  /** False if the slot has replicas, and a copy has no room for more than `bytes`, default 0. */
+  /**
+   * False if the slot has replicas, and one of its copies has no memory for `bytes` more (default
+   * 0).
+   */
   copiesHaveRoom(slot: number, bytes?: number): boolean
-  /** Like `Store.makeRoom`, for the replicas of the slot. */
+  /**
+   * Evicts for up to `steps` steps so that the slot's replicas can take `bytes`. True once they
+   * can.
+   */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
-  /** `here`, the name of the primary, or `null` if none is known or the slot is locked. */
+  /**
+   * Where to send a request: `here` or the primary's name. `null` if unknown or the slot is locked.
+   */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null
   adoptTerms(terms: ReadonlyMap<Term, SlotSet>): void
   /**
-   * `handle`: the result of a lookup of this key. The store must not have changed since. `delta`:
-   * how the value follows from the previous one, for replicas. `full`: some copy has no room.
+   * Stores an entry and replicates it. `handle` is the result of a lookup of this key, and the
+   * store must not have changed since. `delta` is the change to a collection, which replicas get
+   * instead of the value. Returns `full` if the primary or a replica has no memory.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full'
   /**
-   * Records a write that has changed nothing here. It still counts if this primary is deposed,
-   * because the key may have another value at its successor.
+   * Records a write that changed nothing, such as a DEL of a missing key. After a split brain it
+   * still counts as a conflict, because the winning primary may have a value for the key.
    */
   logWrite(key: Buffer, start: number, end: number, slot: number): void
   /**
-   * Calls `write`, whose writes count as failed if this primary is deposed. Returns the function to
-   * call when they are acknowledged.
+   * Calls `write`, and treats its writes as unacknowledged: they count as failed if this primary is
+   * deposed. Returns a function that marks them as acknowledged.
    */
   unacknowledged(write: () => void): () => void
   /** Applies an invalidation rule here, and later on the other members. */
@@ -87,8 +103,8 @@ export interface SlotOwnership {
   /** Whether any replica could acknowledge a write of the slot. */
   hasReplica(slot: number): boolean
   /**
-   * Calls `done` once: with true when one replica, or all, have everything that was written here,
-   * or with false after the timeout.
+   * Calls `done` once: with true when one replica (every replica if `all`) has acknowledged all
+   * writes so far, or with false after the timeout.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void
   /**
@@ -97,9 +113,10 @@ export interface SlotOwnership {
    */
   writeNoOp(slot: number): void
   /**
-   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or for
-   * `timeoutMs`. Calls `done` once with the spans: at least `i + 1` replicas of each slot have all
-   * writes of the last `spansMs[i]`. `null` as soon as this member is not primary of a slot.
+   * For WAIT: waits up to `timeoutMs` until `wanted` replicas of each slot have all writes of the
+   * last `ageMs`. Then calls `done` with one span per replica: at least `i + 1` replicas of each
+   * slot have all writes of the last `spansMs[i]` ms. Passes `null` as soon as this member is not
+   * primary of one of the slots.
    */
   replicaSpans(
     slots: readonly number[],
@@ -109,8 +126,8 @@ export interface SlotOwnership {
     done: (spansMs: readonly number[] | null) => void,
   ): void
   /**
-   * When this member last learned of a new term of the slot that may lack writes of the one before,
-   * in ms of the clock, or `-Infinity`.
+   * When this member last learned of a failover of the slot, which may have lost writes. In ms by
+   * `Clock.now`, or `-Infinity` if there was none.
    */
   failedOverMs(slot: number): number
   readonly routeVersion: number
@@ -118,18 +135,18 @@ export interface SlotOwnership {
   peerPrimaries(name: string): PeerSlots | undefined
 }
 
-/** What another member has last published of its slots. */
+/** The routing table that another member has last published: its primary slots and its replicas. */
 export interface PeerSlots {
   readonly primaryVersion: number
   readonly primary: SlotSet
-  /** The slots whose copies are in sync there. */
+  /** The slots of which that member has an in-sync copy. */
   readonly complete: SlotSet
 }
 
 export interface CacheCalls {
   /**
-   * Copies the body before it returns. `now`: sends it immediately with everything that waits for
-   * the end of the turn.
+   * Calls another member. Copies `body` before it returns. Calls are normally sent at the end of
+   * the event-loop turn. `now` sends this call and all waiting ones immediately.
    */
   call(
     name: string,
@@ -141,7 +158,9 @@ export interface CacheCalls {
   ): void
   /** Whether a call to this member could be sent now. */
   reaches(name: string): boolean
-  /** `respond` copies its argument. */
+  /**
+   * Registers the handler for one kind of call from other members. `respond` copies its argument.
+   */
   handle(
     kind: CallKind,
     handler: (from: { readonly name: string }, body: Buffer, respond: ((body: Buffer) => void) | null) => void,

@@ -6,10 +6,10 @@
  *
  * Clients read their own writes, because a copy must also be younger than the last write to its
  * slot that went through this member. A write is executed before its response arrives, and a copy
- * has everything that was written before its age (`SlotOwnership.staleMs`). The rule compares no
- * clocks of two members and no positions of two streams, so it holds when a slot moves. It needs no
- * state for connections, and a write sends only the reads of its own slot to the primary, until the
- * copy's next heartbeat.
+ * has every write that is older than its staleness (`SlotOwnership.staleMs`). The rule compares no
+ * clocks of two members and no positions of two streams, so it holds when a slot moves. The rule
+ * needs no state for connections. After a write, only the reads of its slot go to the primary,
+ * until the copy's next heartbeat.
  */
 import { SLOT_COUNT } from '../model/slot.ts'
 import type { Context } from './context.ts'
@@ -18,7 +18,7 @@ import { Op, type Operation } from './operation.ts'
 import { AVOID_COPY_MS, MIN_NEARBY_STALE_MS } from './options.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
 
-/** Whether a replica may execute the operation. It hides expired entries, and removes none. */
+/** Whether a replica may execute this kind of operation, which must not change any entry. */
 export function isReplicaRead(code: Op): boolean {
   return code === Op.Get || code === Op.ReadCollection || code === Op.Describe
 }
@@ -27,12 +27,14 @@ export class ReplicaReads {
   readonly #context: Pick<Context, 'clock' | 'ownership' | 'calls'>
   readonly #clusterInfo: Pick<ClusterInfo, 'zones'>
   readonly #counters: Counters
-  /** By slot: when another member last responded to a write, in ms of the clock. */
+  /** By slot: when another member last responded to a forwarded write, by `Clock.now`. */
   readonly #writtenMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
-  /** A time after the last change of this member's primary slots, and their version. */
+  /**
+   * When a change of this member's primary slots was last noticed, and their version at that time.
+   */
   #movedMs = Number.NEGATIVE_INFINITY
   #primaryVersion = 0
-  /** By member: until when its copies are not asked, in ms of the clock. */
+  /** By member: until when it gets no replica reads, by `Clock.now`. */
   readonly #avoidedUntilMs = new Map<string, number>()
 
   constructor(
@@ -59,14 +61,16 @@ export class ReplicaReads {
   hasCopyWithin(slot: number, limitMs: number): boolean {
     const { ownership } = this.#context
     const staleMs = ownership.staleMs(slot)
-    // An idle stream is quiet, so its copies seem to grow old.
+    // An idle stream has few heartbeats, so its replicas look stale. Ask for a confirmation in
+    // time.
     if (staleMs > limitMs / 2) ownership.refreshCopy(slot)
     return staleMs <= limitMs
   }
 
   /**
-   * The age in whole ms that a copy on another member may have. Writes that this member has
-   * executed itself are not recorded. They are older than the last change of its slots.
+   * The staleness in whole ms that a replica on another member may have for this read, so that the
+   * client sees its own writes. Writes that this member executed as primary are not recorded. The
+   * last change of its primary slots is an upper bound for their time.
    */
   limitElsewhereMs({ maxStaleMs }: Operation, slot: number): number {
     const { clock, ownership } = this.#context
@@ -78,12 +82,16 @@ export class ReplicaReads {
     return Math.max(0, Math.floor(this.#limitMs(maxStaleMs, writtenMs)))
   }
 
-  /** A member of this zone to ask in place of `primary`, or `null`. O(members of the zone). */
+  /**
+   * Returns a member of this zone whose replica may answer in place of `primary`, or `null`.
+   * O(members of the zone).
+   */
   nearbyCopy(operation: Operation, slot: number, primary: string | null): string | null {
     const { calls, clock, ownership } = this.#context
     const { neighbours, distant } = this.#clusterInfo.zones()
     if (neighbours.length === 0 || (primary !== null && !distant.has(primary))) return null
-    // A primary that has to wait has not recorded its own writes, which a copy may lack.
+    // This member is the primary, but must wait. A replica may lack its writes, whose times are not
+    // recorded.
     if (ownership.isPrimary(slot)) return null
     if (this.limitElsewhereMs(operation, slot) < MIN_NEARBY_STALE_MS) return null
     for (let i = 0; i < neighbours.length; i++) {
@@ -94,7 +102,9 @@ export class ReplicaReads {
     return null
   }
 
-  /** The member has not answered a read from its copy. */
+  /**
+   * Sends no replica reads to this member for `AVOID_COPY_MS`, because it has failed to answer one.
+   */
   avoid(name: string): void {
     this.#avoidedUntilMs.set(name, this.#context.clock.cachedNow() + AVOID_COPY_MS)
   }
@@ -105,7 +115,10 @@ export class ReplicaReads {
     if (this.#clusterInfo.zones().distant.has(name)) this.#counters.crossZoneTotal += count
   }
 
-  /** A copy of the same millisecond as the write may be older than it. */
+  /**
+   * Lowers a staleness limit so that a replica must include the write at `writtenMs`. Subtracts 1
+   * ms, because a replica of the same millisecond may lack the write.
+   */
   #limitMs(maxStaleMs: number, writtenMs: number): number {
     return Math.min(maxStaleMs, this.#context.clock.cachedNow() - writtenMs - 1)
   }

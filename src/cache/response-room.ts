@@ -1,6 +1,7 @@
 /**
- * Response room: the memory for the response to one request, as the cache sees it. A request gets
- * its room before it changes anything, so a result never has to be dropped.
+ * Response room: backpressure for large responses. The room of a request is the memory that is
+ * reserved for its response, out of the budget of all clients. A request gets its room before it
+ * changes anything, so a result never has to be dropped.
  *
  * - An operation knows the size of its result before it writes. If the result is not small and has
  *   no room, the operation fails with `NoRoomError`, waits, and is executed again.
@@ -12,34 +13,42 @@ import type { Clock } from '../lib/clock.ts'
 import { CacheError, ERRORS } from '../model/errors.ts'
 import { HALF_CLOSE_MS } from './options.ts'
 
-/** A result up to this size needs no room, so it never waits. All members must agree on it. */
+/** A result up to this size needs no reserved memory, so it never waits. All members must agree. */
 export const SMALL_RESULT_BYTES = 64 * 1024
 
-/** Limit for the results of one unit. It is as close to a message as its other fields allow. */
+/**
+ * Limit for the results of one transaction or script: the size of a message, less its other fields.
+ */
 export const MAX_UNIT_RESULT_BYTES = 63 * 1024 * 1024
 
-/** In place of a size that is known only after the request was executed. */
+/** Pass this as the size of a result that is known only after the request was executed. */
 export const UNKNOWN_BYTES = 0
 
 export interface ResponseRoom {
-  /** The same for all requests of one connection. */
+  /** Identifies the connection: all its requests have the same object. */
   readonly account: object
-  /** Whether a call of `wait` has not ended. */
+  /** Whether the request is waiting for memory in `wait`. */
   readonly isWaiting: boolean
-  /** Adds room for a result if that needs no wait. Returns false otherwise. */
+  /**
+   * Reserves `bytes` more for the response if that is possible without waiting. Else returns false.
+   */
   take(bytes: number): boolean
   /**
-   * Calls `done` when the room has been added, perhaps during this call. It gets an error if the
-   * client has left, or if the response would be over its limit.
+   * Reserves `bytes` more, and calls `done` when they are available, perhaps synchronously. `done`
+   * gets an error if the client has left, or if the response would be over its limit.
    */
   wait(bytes: number, done: (error: CacheError | null) => void): void
-  /** The results that the request has collected so far have this size. */
+  /**
+   * Raises the reservation to `bytes`, without waiting, for results that the request already holds.
+   */
   collected(bytes: number): void
-  /** Gives up all room except for `keptBytes`. The client's output counts from then on. */
+  /**
+   * Releases the reservation except for `keptBytes`. A written response counts as client output.
+   */
   release(keptBytes?: number): void
 }
 
-/** An operation was not executed, because its result of `bytes` has no room. */
+/** An operation was not executed, because no memory is reserved for its result of `bytes`. */
 export class NoRoomError extends CacheError {
   readonly bytes: number
 
@@ -50,13 +59,16 @@ export class NoRoomError extends CacheError {
 }
 
 export interface WaitingRequest {
-  /** `null`: the request never waits. */
+  /** Reserves memory for the response. If `null`, the request begins without waiting. */
   readonly room: ResponseRoom | null
   readonly requester: { readonly gone: boolean } | null
   fail(error: CacheError): void
 }
 
-/** Calls `begin` when the request has room. It fails instead if its client has left meanwhile. */
+/**
+ * Calls `begin` once `bytes` are reserved for the response. Fails the request if its client has
+ * left.
+ */
 export function whenRoom(clock: Clock, request: WaitingRequest, bytes: number, begin: () => void): void {
   if (request.room === null) {
     begin()

@@ -52,7 +52,10 @@ export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operat
   return operation
 }
 
-/** All keys are stored keys of clients. `current` is the stored version of the key, if any. */
+/**
+ * Reads and writes leases in the store. Each `key` is the stored key whose value the lease is for,
+ * and `current` is the version of that key's entry, if it has one.
+ */
 export class LeaseEntries {
   readonly #store: Entries
   readonly #ownership: Pick<SlotOwnership, 'write'>
@@ -70,7 +73,8 @@ export class LeaseEntries {
   tokenOf(key: Buffer, current: Version | null): Version | null {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
-    // Invalidations do not look for leases.
+    // A lease is invalid if its key was written or invalidated later. An invalidation does not
+    // remove leases, so that is checked here.
     if (current !== null && compareVersions(current, lease) > 0) return null
     return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
   }
@@ -86,8 +90,8 @@ export class LeaseEntries {
   }
 
   /**
-   * Ends the lease of a key, if there is one. An expired lease replaces it, because an overwrite of
-   * the same size needs no memory.
+   * Ends the lease of a key, if there is one. The lease is overwritten with an expired one, which
+   * has the same size and so succeeds even in a full store.
    */
   end(key: Buffer, slot: number): void {
     const lease = this.#peek(key)

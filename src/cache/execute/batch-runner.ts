@@ -4,9 +4,9 @@
  *
  * This is a faster form of `ClusterCache.execute`: it checks the state of this member once, and
  * looks up all keys together. Plain reads and writes of strings create no operation. A batch stops
- * at the first request that cannot be answered immediately, with a small result and without an
- * error. The caller executes that one in the normal way. Reads are also answered by replicas on
- * this member, if `OperationBatch.maxStaleMs` allows it.
+ * at the first request that would have to wait, would fail, or has a large result. The caller
+ * executes that request in the normal way. Reads are also answered by replicas on this member, if
+ * `OperationBatch.maxStaleMs` allows it.
  */
 import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
@@ -38,7 +38,7 @@ export interface BatchResponses {
   ok(written: Entry, existed: boolean): void
 }
 
-/** A longer value ends the batch, so that the caller can check its time slice and its output. */
+/** A value of this size ends the batch, so that the caller can check its time slice and output. */
 const LONG_BYTES = 4096
 
 export class BatchRunner {
@@ -49,7 +49,7 @@ export class BatchRunner {
   readonly #check: OperationCheck
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
-  /** Refers to memory of the store. */
+  /** The entry that a GET has found. Its bytes are in the memory of the store, not copied. */
   readonly #found = new Entry()
   readonly #written = new Entry()
   readonly #handle = new EntryHandle()
@@ -72,7 +72,10 @@ export class BatchRunner {
     this.#written.kind = ValueKind.String
   }
 
-  /** Returns the number of executed requests. `each` gets the outcomes of operations. */
+  /**
+   * Returns the number of executed requests. `each` gets all results but those of plain GET and
+   * SET.
+   */
   execute(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = batch
     const ownership = this.#context.ownership
@@ -124,7 +127,10 @@ export class BatchRunner {
     return i
   }
 
-  /** Writes a batch as one unit. False, without any change, if a write cannot be made now. */
+  /**
+   * Writes all keys of a batch as one atomic unit. Returns false, without any change, if one of the
+   * writes needs the normal path.
+   */
   #setAll(batch: OperationBatch, nowMs: number): boolean {
     const { ownership, store } = this.#context
     const { count, slot, keyStart, valueEnd } = batch
@@ -153,7 +159,10 @@ export class BatchRunner {
     return isRead && this.#replicaReads.mayReadHere(slot, batch.maxStaleMs)
   }
 
-  /** False, without any change, if there is no memory or not yet, or a lease may have to end. */
+  /**
+   * Executes the plain SET at index `i`. Returns false, without any change, if memory is lacking or
+   * must be freed first, or if the slot may have leases, which a write has to end.
+   */
   #set(batch: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = batch
     const slot = batch.slot[i] as number
@@ -169,7 +178,10 @@ export class BatchRunner {
     return this.#context.ownership.write(entry, slot, handle) !== 'full'
   }
 
-  /** Returns the size of the result, or -1, without any change, after an error. */
+  /**
+   * Executes the operation at index `i`, and returns the size of its result in bytes. Returns -1,
+   * without any change, if the operation fails or would have to wait.
+   */
   #operate(batch: OperationBatch, i: number, each: OnOutcome): number {
     const operation = batch.operations[i] as Operation
     const { code } = operation

@@ -19,12 +19,17 @@ export class DiskWait {
     return this.#store.log?.syncsWrites === true
   }
 
-  /** Grows with each change, so it tells whether a function has written. */
+  /**
+   * The number of changes in the disk log. Comparing two readings tells whether code has written.
+   */
   get changes(): number {
     return this.#store.log?.changes ?? 0
   }
 
-  /** A lease is part of a read, and a restart may lose it. */
+  /**
+   * Whether the response to this operation must wait for the disk. A lease never waits: it is part
+   * of a read, and a restart may lose it.
+   */
   delays(operation: Operation): boolean {
     if (!this.isOn) return false
     const { code, requester } = operation
@@ -32,11 +37,12 @@ export class DiskWait {
   }
 
   /**
-   * Waits for the changes so far, for at most `timeoutMs`. Returns a function for the result of the
-   * request. `done` is called when both are known.
+   * Starts a wait of at most `timeoutMs` until all changes so far are on disk. Returns a callback
+   * for the result of the request. `done` is called when the wait has ended and that callback was
+   * called.
    */
   join(timeoutMs: number, done: Finished): Finished {
-    // A script that flushes waits at its own end.
+    // Within a script (an open atomic unit), a flush does not wait. The script waits at its end.
     if (!this.isOn || this.#store.unit.isOpen) return done
     let first: CacheError | null | undefined
     const finished: Finished = (error) => {

@@ -2,7 +2,7 @@
  * Executes operations at the primary of their slot, and waits for the requested acknowledgement
  * and for the disk.
  *
- * If no replica could acknowledge a write, it is rejected before it is executed. If the
+ * If no replica could acknowledge a write, the write is rejected before it is executed. If the
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
 
@@ -63,8 +63,9 @@ export class Executor {
   }
 
   /**
-   * Waits until a replica has a new lease, so that a failover does not grant a second one. Without
-   * a confirmation, the client still gets the token: nobody else could compute the value.
+   * Executes a lease request. A new lease waits for a replica, so that a failover does not grant a
+   * second one. If no replica acknowledges it, the client still gets the token, because the lease
+   * already keeps all other clients from computing the value.
    */
   #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): void {
     const outcome = this.#operations.run(operation, slot)
@@ -77,8 +78,8 @@ export class Executor {
   }
 
   /**
-   * Runs all operations in order and without interruption. Operations whose requirement is not met
-   * are skipped.
+   * Executes a transaction: all operations in order and without interruption. A failed `Op.Require`
+   * skips the operations that depend on it.
    */
   runAll(list: readonly Operation[], slot: number, confirmMs: number, each: OnOutcome, done: Finished): void {
     const refusal = this.#operations.refusalOf(list)
@@ -96,7 +97,7 @@ export class Executor {
       )
   }
 
-  /** Runs a function of several operations without interruption. */
+  /** Calls `run`, which executes a script or transaction, and waits for replicas and the disk. */
   runFunction(
     run: (operations: OperationRunner) => void,
     slot: number,
@@ -125,7 +126,10 @@ export class Executor {
     else this.#confirm(slot, ack, true, confirmMs, finished)
   }
 
-  /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
+  /**
+   * Calls `run`, and waits until replicas and the disk have its writes, as far as requested. If
+   * `ack` needs a replica and there is none, fails without calling `run`.
+   */
   #confirmed(
     run: () => Effect,
     slot: number,
@@ -160,9 +164,9 @@ export class Executor {
   }
 
   /**
-   * Waits until the replicas have everything that was written. If nothing was written, the result
-   * may depend on an earlier write, or this member may have been deposed. The acknowledgement of a
-   * no-op confirms both.
+   * Waits until the replicas have acknowledged all writes so far. A request that wrote nothing
+   * sends a no-op. Its result may depend on an unacknowledged write, or this member may have been
+   * deposed, and the acknowledgement of the no-op rules out both.
    */
   #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Finished): void {
     if (!wrote) this.#ownership.writeNoOp(slot)
@@ -181,7 +185,7 @@ export function strongestAck(list: readonly Operation[]): AckMode {
   )
 }
 
-/** Passes the error of an outcome as the error. */
+/** Passes an outcome to `done`, or a `CacheError` if the outcome has an error code. */
 export function reportOutcome(outcome: Outcome, done: Done<Outcome>): void {
   if (outcome.error === null) done(null, outcome)
   else if (outcome.error === 'RESPONSE_TOO_LARGE') done(new NoRoomError(outcome.length), null)

@@ -4,9 +4,9 @@ import { EntryHandle } from '../../model/entry-handle.ts'
 import type { Version } from '../../model/version.ts'
 import { Condition, type Operation } from '../operation.ts'
 
-/** The result of a lookup. Reused, and valid until the store changes. */
+/** The result of looking up a key. The object is reused, and valid until the store changes. */
 export class KeyState {
-  /** The stored entry, if the key is `known`. Refers to memory of the store. */
+  /** The stored entry, valid if `known` is true. Its bytes are in the memory of the store. */
   readonly found: Entry = new Entry()
   readonly handle: EntryHandle = new EntryHandle()
   slot = 0
@@ -31,7 +31,7 @@ export class KeyState {
     return this.known ? this.found : null
   }
 
-  /** The expiry of the live entry. `NEVER` without one. */
+  /** The expiry of the entry in ms since 1970. `NEVER` if the key has none or is not live. */
   get expiresAtMs(): number {
     return this.live ? this.found.expiresAtMs : NEVER
   }
@@ -84,7 +84,10 @@ function lastingUntil(expiresAtMs: number): number {
   return expiresAtMs === NEVER ? Number.POSITIVE_INFINITY : expiresAtMs
 }
 
-/** An operation of another member can have any `comparedBytes`. */
+/**
+ * Whether the stored value equals the first `comparedBytes` of the operation's value. That length
+ * is checked, because it may come from the network.
+ */
 function hasValue(found: Entry, { value, valueStart, valueEnd, comparedBytes }: Operation): boolean {
   const end = valueStart + comparedBytes
   return end <= valueEnd && value.compare(found.value, found.valueStart, found.valueEnd, valueStart, end) === 0

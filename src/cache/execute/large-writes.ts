@@ -1,9 +1,10 @@
 /**
- * Large writes: writes that wait until all copies and the replication streams have room for them.
+ * Large writes: backpressure for large values. Such a write waits until the primary and its
+ * replicas have memory for it, and the replication streams are not congested.
  *
- * A large value can evict thousands of small entries from a full store. The evictions run in steps
- * of a few milliseconds, so that other requests are executed in between. Large writes are executed
- * one after the other, in the order of their arrival.
+ * A large value can evict thousands of small entries from a full store. The evictions run in time
+ * slices, so that other requests are executed in between. Large writes are executed one after the
+ * other, in the order of their arrival.
  *
  * A primary accepts large values faster than a stream carries them. Without a wait, the backlog
  * would grow to its limit, and the replica would need a snapshot.
@@ -12,14 +13,17 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 
-/** Steps of the store between two looks at the clock. */
+/** The number of eviction steps between two checks of the time slice. */
 const STEPS = 64
 /**
- * Other writes can use the freed memory. After this time, the write is executed anyway and evicts
- * all remaining entries at once.
+ * How long a write waits for gradual eviction, which may never finish if other writes take the
+ * freed memory. After this time, the write is executed and evicts what it needs at once.
  */
 const MAX_WAIT_MS = 1000
-/** The part of `forwardTimeoutMs` that a write waits for a replica. After it, the backlog grows. */
+/**
+ * The fraction of `forwardTimeoutMs` that a write waits for a congested replica. After that, the
+ * write is executed anyway, and the replica's backlog grows.
+ */
 const BACKLOG_WAIT_SHARE = 1 / 5
 const BACKLOG_CHECK_MS = 1
 
@@ -27,7 +31,7 @@ interface Waiting {
   readonly slot: number
   readonly bytes: number
   readonly begin: () => void
-  /** By `Clock.now`. */
+  /** When the write was queued, by `Clock.now`. */
   readonly arrivedMs: number
 }
 
@@ -35,7 +39,7 @@ export class LargeWrites {
   readonly #context: Context
   readonly #waiting: Waiting[] = []
   readonly #slice: TimeSlice
-  /** When the first began to wait for room, by `Clock.now`. */
+  /** When eviction began for the write at the head of the queue, by `Clock.now`. */
   #startedMs = 0
 
   constructor(context: Context) {
@@ -43,13 +47,13 @@ export class LargeWrites {
     this.#slice = new TimeSlice(context.clock)
   }
 
-  /** Whether a write of this size may be executed now. If not, it has to `wait`. */
+  /** Whether a write of this size may be executed now. If not, the caller must use `wait`. */
   mayBegin(slot: number, bytes: number): boolean {
     if (bytes < MAKE_ROOM_BYTES) return true
     return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(slot, bytes)
   }
 
-  /** Calls `begin` when there is room: the write has to be executed within that call. */
+  /** Queues a write, and calls `begin` when there is memory. `begin` must write synchronously. */
   wait(slot: number, bytes: number, begin: () => void): void {
     this.#waiting.push({ slot, bytes, begin, arrivedMs: this.#context.clock.now() })
     if (this.#waiting.length > 1) return
@@ -69,7 +73,7 @@ export class LargeWrites {
         return
       }
       if (!this.#makeRoom(first.slot, first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
-      // It stays the first meanwhile, so that `begin` cannot start a second run.
+      // The write stays in the queue during `begin`, so that a nested `wait` starts no second loop.
       first.begin()
       waiting.shift()
       this.#startedMs = clock.now()
@@ -80,7 +84,7 @@ export class LargeWrites {
   #makeRoom(slot: number, requestBytes: number): boolean {
     const { hybrid, limits, ownership, store } = this.#context
     const bytes = Math.min(requestBytes, limits.maxKeyBytes + limits.maxValueBytes)
-    // The replicas come first, because their evictions free memory here too.
+    // Make room on the replicas first, because those evictions free memory on this member too.
     return ownership.makeRoomInCopies(slot, bytes, STEPS) && store.makeRoom(bytes, hybrid.physicalMs(), STEPS)
   }
 }

@@ -1,20 +1,21 @@
 /**
- * List batch: executes the start of a list of reads or writes with `Cache.executeBatch`, in reused
- * operations. The caller executes the rest one by one, which also reports all errors.
+ * List batch: the fast path for requests with a list of keys. It executes as many leading items as
+ * possible with `Cache.executeBatch`, in reused operations. The caller executes the rest one by
+ * one, and that also reports all errors.
  */
 import { BATCH_CAPACITY } from '../../model/request-batch.ts'
 import type { Cache } from '../cache.ts'
 import { AckMode, IS_OPERATION, type OnOutcome, Op, type Operation, OperationBatch } from '../operation.ts'
 import type { BatchResponses } from './batch-runner.ts'
 
-/** Limits for one call, so that it needs no time slices. */
+/** Limits for one call of `executeListStart`, which keep it short enough to need no time slices. */
 const MAX_OPERATIONS = 256
 const MAX_BYTES = 128 * 1024
 const KEY_BYTES = 16 * 1024
 
 const NO_PLAIN_REQUESTS: BatchResponses = { bulk: () => {}, nil: () => {}, ok: () => {} }
 
-/** Filled and executed within one call. A batch looks up keys in one buffer, so they are copied. */
+/** The batch that all calls reuse. Its keys must be in one buffer, so `add` copies them there. */
 const batch = new OperationBatch()
 batch.buffer = Buffer.allocUnsafeSlow(KEY_BYTES)
 batch.valueStart.fill(IS_OPERATION)
@@ -46,7 +47,7 @@ export function executeListStart<Item>(
       if (bytes > MAX_BYTES || !add(operation)) break
     }
     const count = cache.executeBatch(batch, NO_PLAIN_REQUESTS, eachInList)
-    // The operations must not keep the request in memory.
+    // Reset the reused operations, so that they do not keep the request's buffers alive.
     for (let i = 0; i < wanted; i++) batch.operations[i]?.reset(Op.Get)
     executed += count
     if (count < wanted) break
@@ -54,7 +55,9 @@ export function executeListStart<Item>(
   return executed
 }
 
-/** Returns false if the operation does not belong in the batch. */
+/**
+ * Appends an operation to the batch. Returns false if it needs a replica or its key does not fit.
+ */
 function add(operation: Operation): boolean {
   // A batch cannot wait for replicas.
   if (operation.ack !== AckMode.Local) return false

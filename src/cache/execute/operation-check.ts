@@ -32,8 +32,8 @@ export class OperationCheck {
     const keyBytes = clientKeyBytes(operation, operation.key, keyStart, keyEnd)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
     if (code === Op.Get) return null
-    // Checked here, because the primary may be on the other side of the partition, and the write
-    // would wait for it.
+    // Writes are refused before they are forwarded. Otherwise they would wait for a primary that
+    // may be on the other side of the partition.
     const writes = operationRow(code)?.writes === true
     if (writes && ownership.refusesWrites) return writesRefused()
     if (writes && ownership.wasPaused) return unknownAge()
@@ -56,7 +56,7 @@ export class OperationCheck {
   #checkExpiry({ code, expiry, expiryMs }: Operation): CacheError | null {
     if (expiry !== ExpiryMode.In && expiry !== ExpiryMode.At) return null
     const from = expiry === ExpiryMode.In ? this.#context.hybrid.physicalMs() : 0
-    // EXPIRE with a past time deletes the key. SET with a past time is an error.
+    // EXPIRE with a time to live of 0 or less deletes the key. For SET, that is an error.
     const positive = code !== Op.Set || expiry === ExpiryMode.At || expiryMs > 0
     if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
     return new CacheError(
@@ -93,8 +93,8 @@ export function writesRefused(): CacheError {
 }
 
 /**
- * The error for a write that this member has read just after a pause. Its client may have given it
- * up and written the key again.
+ * The error for a write that this member reads just after its process was suspended. The write may
+ * be old: its client may have timed out and written the key again.
  */
 export function unknownAge(): CacheError {
   return new CacheError(

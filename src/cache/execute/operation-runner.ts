@@ -5,13 +5,13 @@
  * nothing. The version of a write is above the versions of the replaced entry, of all earlier
  * writes of this member, and of the last flush.
  *
- * `key-state.ts` checks conditions. An operation asks for room for its result before it writes.
+ * `key-state.ts` checks conditions. An operation reserves memory for its result before it writes.
  *
  * A SET or DELETE whose response was lost is sent again. If its key was written since the first
  * attempt, a second execution could undo a later write, so its outcome stays unknown.
  *
  * A value that was computed under a lease is as old as the lease, and gets its version from the
- * token. So a write or a deletion during the computation wins, also if it arrives after the value.
+ * token. So a write or a deletion during the computation wins, even if it arrives after the value.
  */
 
 import {
@@ -41,7 +41,7 @@ import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
 import { LeaseEntries, needsRefresh } from '../stampede-leases.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 
-/** The store, or the entries of a transaction over several slots. */
+/** Where operations find entries: the store, or `LockedEntries` in a cross-slot transaction. */
 type Entries = Pick<
   Store,
   | 'get'
@@ -57,20 +57,27 @@ type Entries = Pick<
   | 'missing'
 >
 
-/** Whether a write was executed without an error, and whether anything was written. */
+/**
+ * What a request did. `asked`: a write operation ran without an error, even if it changed nothing.
+ * `wrote`: something was changed.
+ */
 export interface Effect {
   readonly asked: boolean
   readonly wrote: boolean
 }
 
-/** Receives the writes. */
+/**
+ * Where operations send their writes: replication, or `LockedEntries` in a cross-slot transaction.
+ */
 export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'term'>
 
-/** Longer entries that an operation returns and replaces get memory of their own. */
+/**
+ * Size of the reused buffer for a replaced entry that is returned. Larger entries are allocated.
+ */
 const OLD_BYTES = 4096
-/** A result of this size, such as a number, is always returned. */
+/** A result up to this size, such as a number, is returned whatever `maxResultBytes` says. */
 const SHORT_RESULT_BYTES = 128
-/** An outcome in a message with a short result, without its key. */
+/** The bytes to allow in a message for one outcome with a short result, not counting its key. */
 const OUTCOME_BYTES = 192 + SHORT_RESULT_BYTES
 const POP_EVENTS: readonly number[] = [
   EventCode.ListPopLeft,
@@ -88,25 +95,27 @@ export class OperationRunner {
   readonly #maxValueBytes: number
   readonly #removalOf: (key: Buffer) => Removal
   readonly #leases: LeaseEntries
-  /** The lookup of the current key. A batch fills it before `runFound`. */
+  /**
+   * The result of looking up the current key. `BatchRunner` fills it before it calls `runFound`.
+   */
   readonly state: KeyState = new KeyState()
-  /** The entry of a second key. */
+  /** The entry under the target key of a RENAME or COPY. */
   readonly #other = new Entry()
   readonly #written = new Entry()
   readonly #old = new Entry()
   readonly #oldBytes = Buffer.allocUnsafeSlow(OLD_BYTES)
   readonly #result = new Result()
   readonly #commands: CommandRunner
-  /** The strings that a command returns, as the value of an entry. */
+  /** A reused entry whose value carries the results of a collection command, or a list of tags. */
   readonly #returned = new Entry()
   readonly #delta = new Delta()
   readonly #strings = new StringReader()
-  /** The operation of the command that is being executed. */
+  /** The operation whose collection command is being executed, for the callback `mayReturn`. */
   #running: Operation | null = null
-  /** The size that `#mayReturn` was last asked for. */
+  /** The size of the latest result that `#mayReturn` has checked. */
   #resultBytes = 0
 
-  /** `removalOf` knows of entries that have left the store without a tombstone. */
+  /** `removalOf` tells when and why a key was removed, even if it has left no tombstone. */
   constructor(
     store: Entries,
     ownership: Writes,
@@ -130,7 +139,9 @@ export class OperationRunner {
     this.#leases = new LeaseEntries(store, ownership, hybrid, name)
   }
 
-  /** The fast path of `run(GET)`. `null` for a miss. */
+  /**
+   * The fast path for a GET without options. After a miss, the `entry` of the outcome is `null`.
+   */
   get(key: Buffer, start: number, end: number, slot: number, anyType: boolean = false): Outcome {
     const result = this.#result.clear()
     const found = this.state.found
@@ -178,8 +189,9 @@ export class OperationRunner {
   }
 
   /**
-   * Whether a write without an effect was meant to change the key: it has found no key, or not the
-   * item to remove. A pop from an empty collection and a `SET NX` of an existing key only read.
+   * Whether a write that changed nothing was meant to change the key, such as a DEL of a missing
+   * key. Such a write must be logged, because it can conflict after a split brain. A pop from an
+   * empty collection and a `SET NX` of an existing key count as reads.
    */
   #isIdleWrite({ code }: Operation, { live }: KeyState): boolean {
     if (code === Op.WriteCollection) return !POP_EVENTS.includes(this.#commands.event)
@@ -220,8 +232,8 @@ export class OperationRunner {
   }
 
   /**
-   * Returns why no operation of a transaction may be executed, or `null`: one of them must not be
-   * repeated, or a value could not be stored.
+   * Checks a transaction before it starts. Returns `OUTCOME_UNKNOWN` if a resent write could undo a
+   * later one, `OUT_OF_MEMORY` if there is no memory for its values, and otherwise `null`.
    */
   refusalOf(list: readonly Operation[]): 'OUTCOME_UNKNOWN' | 'OUT_OF_MEMORY' | null {
     const repeated = list.filter(({ isResent }) => isResent)
@@ -233,14 +245,14 @@ export class OperationRunner {
     return this.hasRoom && storing.every(fits) ? null : 'OUT_OF_MEMORY'
   }
 
-  /** Whether the store has memory for a further small value, or may evict others. */
+  /** Whether the store can take another small value, in free memory or by evicting entries. */
   get hasRoom(): boolean {
     return this.#store.hasRoom(this.#hybrid.physicalMs())
   }
 
   /**
-   * Makes the operations that `run` executes with `runInUnit` one atomic unit. `stores`: they may
-   * need more memory than they free.
+   * Calls `run`, and makes the operations that it executes with `runInUnit` one atomic unit. If
+   * `stores` is true, they may need more memory, and a copy that is over its limit refuses them.
    */
   asUnit<T>(stores: boolean, run: () => T): T {
     const isRefused =
@@ -248,7 +260,10 @@ export class OperationRunner {
     return this.#store.unit.run(isRefused ? 'refused' : 'undecided', run)
   }
 
-  /** `run` within `asUnit`. Either all writes of the unit get memory, or none does. */
+  /**
+   * Executes one operation within `asUnit`. The first write decides whether all writes of the
+   * atomic unit get memory, or none.
+   */
   runInUnit(operation: Operation): Outcome {
     const { unit } = this.#store
     if (unit.admission === 'refused' && operationRow(operation.code)?.writes) {
@@ -262,9 +277,9 @@ export class OperationRunner {
   }
 
   /**
-   * Executes operations in order as one unit, after `refusalOf`. An operation whose requirement is
-   * not met skips those that depend on it. One whose result would exceed the limit for all results
-   * fails, and changes nothing.
+   * Executes operations in order as one atomic unit. The caller has checked `refusalOf`. A failed
+   * `Op.Require` skips the operations that depend on it. An operation fails without a change if its
+   * result would take the total over `MAX_UNIT_RESULT_BYTES`.
    */
   runAll(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     return this.asUnit(false, () => this.#runList(list, each))
@@ -276,14 +291,15 @@ export class OperationRunner {
     let leftBytes = list.reduce((left, one) => left - OUTCOME_BYTES - one.keyEnd + one.keyStart, MAX_UNIT_RESULT_BYTES)
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
-      // `refusalOf` has checked it, and earlier operations of the list may change the key.
+      // Skip the check for resent writes. `refusalOf` has done it, and it would now mistake earlier
+      // writes of this transaction for those of other clients.
       operation.firstSentMs = 0
       const { room, maxResultBytes, hasRoom } = operation
       operation.room = null
       operation.maxResultBytes = hasRoom ? Math.min(maxResultBytes, leftBytes) : leftBytes
       this.#resultBytes = 0
       const outcome = this.runInUnit(operation)
-      // Over several slots, the list may run again.
+      // Restore the operation, because a cross-slot transaction may execute the list again.
       operation.room = room
       operation.maxResultBytes = maxResultBytes
       const { entry } = outcome
@@ -299,12 +315,15 @@ export class OperationRunner {
     return { asked, wrote }
   }
 
-  /** Whether the key of a repeated write was changed after its first attempt was sent. */
+  /**
+   * Whether a resent write could undo another write to its key that came after its first attempt.
+   */
   #mayUndo(operation: Operation, { found, known, live }: KeyState): boolean {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
     if (!known) {
-      // A later write may have left the store since.
+      // The key has no entry, but a later write may have been evicted, expired or invalidated
+      // since.
       const { reason, ms } = this.#removalOf(operation.keyBytes())
       if (reason !== null && reason !== 'invalidated' && ms + PRECISION_MS > firstSentMs) return true
       return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
@@ -317,7 +336,10 @@ export class OperationRunner {
     return found.ms > firstSentMs && !isOwn
   }
 
-  /** Whether the result has room. If not, `#result` is the refusal. */
+  /**
+   * Whether the operation may return a result of this size, reserving response memory if needed. If
+   * not, sets `#result` to the error `RESPONSE_TOO_LARGE`.
+   */
   #mayReturn({ maxResultBytes, room }: Operation, bytes: number): boolean {
     this.#resultBytes = bytes
     if (bytes <= SHORT_RESULT_BYTES || bytes <= maxResultBytes || room?.take(bytes) === true) return true
@@ -329,12 +351,15 @@ export class OperationRunner {
     return this.#found(slot, this.#store.peek(key, keyStart, keyEnd, this.state.found, slot, this.state.handle))
   }
 
-  /** The time that decides about the expiry of the key of an operation. */
+  /** The time against which expiry is checked, in ms since 1970. `LockedRunner` overrides it. */
   protected nowMs(): number {
     return this.#hybrid.physicalMs()
   }
 
-  /** Completes the state after a lookup, and describes the key in the result. */
+  /**
+   * Completes `state` after a lookup, and copies the key's existence, version and length to the
+   * result.
+   */
   #found(slot: number, known: boolean): KeyState {
     const state = this.state.set(slot, known, this.nowMs())
     const { found, live } = state
@@ -411,7 +436,7 @@ export class OperationRunner {
       this.#written.setValue(value, valueStart, valueEnd)
       return this.#write(operation, state, kind, expiresAtMs, old, this.#delta.set(found, NO_BYTES, 0, 0))
     }
-    // The value must not refer to the store during a write.
+    // Copy the value, because the write may move or reuse its memory in the store.
     this.#written.setValue(Buffer.from(found.valueBytes()))
     return this.#write(operation, state, kind, expiresAtMs, old)
   }
@@ -478,14 +503,14 @@ export class OperationRunner {
     this.#running = operation
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
     this.#running = null
-    // A pop has asked for room itself.
+    // If a pop had no memory for its result, `#mayReturn` has set the error already. Keep that one.
     if (error !== null) return this.#result.error === null ? this.#fail(error) : this.#result
     const { collection, count, effect, results } = commands
     if (isRead && !this.#mayReturn(operation, this.#replyBytes())) return this.#result
     const returned = this.#returned
       .setKey(operation.key, operation.keyStart, operation.keyEnd)
       .setValue(results.buffer, 0, results.length)
-    // Counts the access, or the miss.
+    // This lookup only records the hit or miss, for eviction and statistics.
     if (isRead)
       this.#store.get(operation.key, operation.keyStart, operation.keyEnd, state.nowMs, found, state.slot, state.handle)
     if (!commands.changed) this.#unwritten(returned)
@@ -505,7 +530,7 @@ export class OperationRunner {
     return this.#result
   }
 
-  /** About the size of a command's results in a reply, where short items are much longer. */
+  /** Estimates the size of a command's results in a reply, where each item needs some framing. */
   #replyBytes(): number {
     const { buffer, length } = this.#commands.results
     if (length * STRING_FRAME_BYTES <= SMALL_RESULT_BYTES) return length
@@ -518,9 +543,10 @@ export class OperationRunner {
   }
 
   /**
-   * RENAME and COPY. The target is written first, so that the source stays if there is no memory.
-   * RENAME of a large value deletes the source first, and the target gets its memory. That needs
-   * no copy and evicts nothing. The unit is admitted by then, so the target is not refused.
+   * Executes RENAME and COPY. The target is written first, so that the source stays if there is no
+   * memory. RENAME of a large value deletes the source first and gives its memory to the target,
+   * which needs no copy and evicts nothing. The atomic unit is admitted by then, so the write of
+   * the target cannot be refused.
    */
   #transfer(operation: Operation, state: KeyState): Outcome {
     const { value, valueStart, valueEnd, key, keyStart, keyEnd, condition } = operation
@@ -556,7 +582,7 @@ export class OperationRunner {
       return this.#result
     }
     this.#store.unit.decide('admitted')
-    // The source may have been evicted meanwhile.
+    // Look up the source again, because writing the target may have evicted it.
     this.#lookUp(operation, state.slot)
     const outcome = this.#writeTombstone(operation, state, null, isMove ? EventCode.MoveFrom : EventCode.RenameFrom)
     if (passesMemory) {
@@ -579,12 +605,12 @@ export class OperationRunner {
     }
     if (state.live && isCollection(found.kind)) return this.#fail('WRONG_TYPE')
     if (!this.#mayReturn(operation, result.length)) return this.#result
-    // Counts as an access for eviction.
+    // This lookup only records an access, for eviction.
     this.#store.get(key, 0, key.length, state.nowMs, found, state.slot, state.handle)
     const current = state.stored
     const isFresh = state.live && !needsRefresh(found, operation.refreshMs, state.nowMs)
     if (isFresh || this.#leases.tokenOf(key, current) !== null) return this.#unwritten(state.live ? found : null)
-    // The write of the lease may move or evict the entry.
+    // Copy the entry, because writing the lease may move or evict it.
     result.entry = state.live ? found.copy() : null
     const token = this.#leases.grant(key, state.slot, current, expiryOf(operation, state))
     if (token === null) return this.#fail('OUT_OF_MEMORY')
@@ -604,8 +630,8 @@ export class OperationRunner {
   }
 
   /**
-   * The entry as it was, if the operation returns it. A copy, because the write may use its memory.
-   * Valid until the next operation.
+   * Returns the entry before the write if the operation has `Flag.WantOld`, else `null`. The entry
+   * is a copy, because the write may reuse its memory. It is valid until the next operation.
    */
   #oldFor({ flags }: Operation, state: KeyState): Entry | null {
     if ((flags & Flag.WantOld) === 0 || !state.live) return null
@@ -613,7 +639,7 @@ export class OperationRunner {
     return found.bytes > OLD_BYTES ? found.copy() : found.copyTo(this.#old, this.#oldBytes)
   }
 
-  /** Replaces a live entry by a tombstone. Without one, only the lease of the key ends. */
+  /** Replaces a live entry with a tombstone. If the key is not live, only ends its lease. */
   #writeTombstone(
     operation: Operation,
     state: KeyState,
@@ -670,7 +696,10 @@ export class OperationRunner {
     return result.versionOf(entry)
   }
 
-  /** New tags are above their rules, unless their lease is older than one of them. */
+  /**
+   * Stamps the tags of an entry, so that only later invalidations of these tags hide it. A value
+   * computed under a lease gets the lease's stamp, so that invalidations since then hide it too.
+   */
   #stampTags(operation: Operation, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {
       setTagStamp(entry, operation)
@@ -715,7 +744,7 @@ export class OperationRunner {
   }
 }
 
-/** What observers are told of a write that has stored a value. */
+/** The keyspace event that observers get for a write that has stored a value. */
 function eventOf({ code, expiry, event }: Operation): EventCode {
   switch (code) {
     case Op.Expire:
@@ -746,7 +775,7 @@ function needsString({ code, condition, flags }: Operation): boolean {
 function expiryOf({ expiry, expiryMs }: Operation, state: KeyState): number {
   if (expiry === ExpiryMode.None) return NEVER
   if (expiry === ExpiryMode.Keep) return state.expiresAtMs
-  // 0 would mean no expiry.
+  // The result is at least 1, because 0 stands for "never expires".
   return Math.max(1, Math.ceil(expiry === ExpiryMode.In ? state.nowMs + expiryMs : expiryMs))
 }
 

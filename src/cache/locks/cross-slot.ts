@@ -3,17 +3,17 @@
  *
  * 1. The member that received the request asks the primaries of its keys, in the order of their
  * names, to lock the slots (`slot-locks.ts`). Because all members use this order, two transactions
- * cannot wait for each other. A transaction without a lock delays nobody, so it waits for longer at
- * the first primary than at the others.
+ * cannot wait for each other. A transaction that holds no lock yet delays nobody, so it may wait
+ * longer for its first lock than for the others.
  *
  * 2. The primaries return the entries. The operations are executed on them here, in one turn. If
  * the result needs more memory at a primary that is full, nothing is written anywhere. Large
- * collections stay at their primaries. These try the commands, and the operations are executed
- * again with the results (`remote-collection.ts`).
+ * collections stay at their primaries. The primaries execute commands on them speculatively, and
+ * the operations are executed again with the results (`remote-collection.ts`).
  *
  * 3. The primaries get what was written, apply it and release the locks.
  *
- * No other request sees a state in between. If a lock cannot be had or ends early, nothing has been
+ * No other request sees a state in between. If a lock is refused or expires, nothing has been
  * written, and the transaction starts again. If a member or a connection fails during step 3, a
  * part may have been written, and the error says so.
  */
@@ -42,7 +42,7 @@ import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
 
-/** The stamps and lengths of a write in a message. */
+/** The most bytes that the stamps and length fields of one write take in a message. */
 const WRITE_OVERHEAD_BYTES = 96
 
 export interface CrossSlotRequest {
@@ -50,7 +50,7 @@ export interface CrossSlotRequest {
   readonly keys: readonly Buffer[]
   readonly ack: AckMode
   readonly requester: Requester | null
-  /** For the results. */
+  /** Reserves memory for the results of the transaction. `null`: they are not limited. */
   readonly room: ResponseRoom | null
   readonly timing: Timing | null
   /** Executes operations on these keys. May be called several times: the last call counts. */
@@ -62,10 +62,12 @@ export interface CrossSlotRequest {
 interface Attempt {
   readonly request: CrossSlotRequest
   readonly deadlineMs: number
-  /** When the first lock was known to be granted. It ends `LOCK_MS` after it was granted. */
+  /**
+   * When the first lock was granted or last renewed, by `Clock.now`. Locks expire after `LOCK_MS`.
+   */
   lockedMs: number
   readonly id: string
-  /** By the names of the primaries, in the order of locking. */
+  /** The keys of the transaction, grouped by the name of their primary, in the order of locking. */
   readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
   readonly entries: LockedEntries
 }
@@ -75,7 +77,7 @@ export class CrossSlotTransactions {
   readonly #locks: SlotLocks
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
-  /** Above the numbers of an earlier process of this member. */
+  /** The last number in a transaction ID. It starts at the time, so a restart repeats no IDs. */
   #lastNumber: number
 
   constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads) {
@@ -116,18 +118,18 @@ export class CrossSlotTransactions {
     this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
   }
 
-  /** Runs the operations while all locks are held. */
+  /** Executes one round of the transaction under its locks. Then commits, aborts or speculates. */
   #execute(attempt: Attempt, operations: OperationRunner): void {
     const { clock, forwardTimeoutMs, hybrid } = this.#context
     const { request, deadlineMs, entries, keys } = attempt
     const startedMs = clock.now()
     const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
-    // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
+    // Abort well before the locks expire. Otherwise some primaries might commit and others refuse.
     if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2) {
       this.#abort(attempt, keys.length, null)
       return
     }
-    // Others may have used up the room during the wait for the locks.
+    // Check the response memory again, because other requests may have taken it during locking.
     const { room, requester, done } = request
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
@@ -138,7 +140,7 @@ export class CrossSlotTransactions {
     entries.beginRound(hybrid.physicalMs())
     request.run(operations)
     const { predicted } = entries
-    // The next attempt would take as long.
+    // If this round alone took half the lock time and the locks have expired, a retry is futile.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
     if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
     else if (predicted.length > 0 && clock.now() >= deadlineMs)
@@ -148,7 +150,10 @@ export class CrossSlotTransactions {
     else this.#commit(attempt)
   }
 
-  /** Gets what the last run has guessed. All primaries are called, which renews their locks. */
+  /**
+   * Has the primaries speculatively execute the commands whose results the last round predicted.
+   * Every primary is called, even without such commands, because the call renews its locks.
+   */
   #speculate(attempt: Attempt, predicted: readonly RemoteCollection[], done: () => void): void {
     const sentMs = this.#context.clock.now()
     attempt.request.timing?.enter('forward')
@@ -172,7 +177,7 @@ export class CrossSlotTransactions {
         this.#abort(attempt, attempt.keys.length, results.find((result) => result instanceof CacheError) ?? null)
       else {
         attempt.lockedMs = sentMs
-        // This member answers at once, and many rounds must not block it.
+        // Local calls return synchronously. Yield, so that many rounds do not block the event loop.
         if (attempt.keys.every(([name]) => name === this.#context.name())) this.#context.clock.soon(done)
         else done()
       }
@@ -183,10 +188,10 @@ export class CrossSlotTransactions {
     this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request, deadlineMs))
   }
 
-  /** `null` while a slot has no known primary. */
+  /** Groups keys by their primary, sorted by its name. `null` while a slot has no known primary. */
   #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
     const { ownership, name } = this.#context
-    // A slot that is locked here has no route, but its primary is known.
+    // `route` returns `null` for a slot that is locked on this member, so check `isPrimary` first.
     const byName = Map.groupBy(keys, (key) =>
       ownership.isPrimary(slotOf(key)) ? name() : (ownership.route(slotOf(key)) ?? ''),
     )
@@ -204,7 +209,7 @@ export class CrossSlotTransactions {
     const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
     const locked: CallDone<LockResponse> = (_failure, reply) => {
       if (reply === null || reply === 'refused') {
-        // The lock may have been granted although its response was lost.
+        // Unlock this primary too, because it may have granted the lock and its response was lost.
         this.#abort(attempt, i + 1, null)
       } else if (reply instanceof CacheError) {
         this.#abort(attempt, i, reply)
@@ -234,7 +239,7 @@ export class CrossSlotTransactions {
     for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
   }
 
-  /** Sends each primary its written entries. The others only release their locks. */
+  /** Sends each primary its written entries and releases its locks, also if it has no writes. */
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs } = this.#context
     const { request, id, keys, entries } = attempt
@@ -246,7 +251,7 @@ export class CrossSlotTransactions {
       const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
       return { name, writes, idleKeys: entries.idleKeys.filter((key) => slots.has(slotOf(key))) }
     })
-    // If one message could not be sent, only the other primaries would write.
+    // Check all sizes first. If one message were too large to send, only a part would be committed.
     if (byPrimary.some(({ writes }) => bytesOf(writes) > MAX_WRITTEN_BYTES)) {
       this.#abort(attempt, keys.length, tooLarge('writes', MAX_WRITTEN_BYTES))
       return
@@ -262,7 +267,8 @@ export class CrossSlotTransactions {
     gather(byPrimary, commit, (parts) => {
       const results = parts.flat()
       const nowMs = clock.now()
-      // Also slots without a write: the client may rely on a key that a deletion did not find.
+      // Keep later reads away from stale replicas of all these slots. That includes slots without a
+      // write, because the client may rely on a deletion that found no key.
       for (const key of request.keys) this.#replicaReads.written(slotOf(key), nowMs)
       if (results.length > 0 && results.every((result) => result === 'refused'))
         this.#retry(request, attempt.deadlineMs)
@@ -270,7 +276,7 @@ export class CrossSlotTransactions {
     })
   }
 
-  /** A call that has certainly not arrived counts as refused. */
+  /** Sends `UNLOCK` to one primary. A call that has certainly not arrived counts as `refused`. */
   #unlock(
     name: string,
     request: ValueOf<typeof UNLOCK.request>,
@@ -293,7 +299,7 @@ export class CrossSlotTransactions {
   }
 }
 
-/** At least the size of the writes in a message. */
+/** An upper bound for the size of the writes in a message, in bytes. */
 function bytesOf(writes: readonly LockedWrite[]): number {
   let bytes = 0
   for (const { entry, origin, delta } of writes) {
@@ -318,7 +324,10 @@ function tooManySteps(timeoutMs: number): CacheError {
   )
 }
 
-/** `null` if all parts were written. An error that denies any change must be true for all parts. */
+/**
+ * Combines the commit results of the primaries into one error, or `null` if all have written. If
+ * only some have written, the error is `OUTCOME_UNKNOWN`.
+ */
 function errorOf(results: readonly Reply<void>[]): CacheError | null {
   const errors = results.filter((result) => result instanceof CacheError)
   const unwritten = results.filter(

@@ -1,10 +1,11 @@
 /**
  * Locked entries: the keys of a transaction over several slots, at the member that executes it.
  *
- * It takes the place of the store and of replication for `Operations`: reads find the entries that
- * the primaries have sent, and writes stay here until the primaries get them with the release of
- * their locks. Only declared keys exist. A large collection has a placeholder
- * (`remote-collection.ts`), and its writes are deltas.
+ * `LockedEntries` takes the place of the store and of replication for an `OperationRunner`: reads
+ * find the entries that the primaries have sent, and writes stay here until the primaries get them
+ * with the release of their locks. Only declared keys exist. A large collection has a placeholder
+ * (`remote-collection.ts`), and its writes are deltas. A transaction with placeholders is executed
+ * in several rounds, each from the locked state.
  */
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { AtomicUnit } from '../../model/atomic-unit.ts'
@@ -21,7 +22,7 @@ import { LOCK_MS } from '../options.ts'
 import type { Locked, LockedWrite } from '../remote/call-table.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
-/** The memory of an entry in addition to its key and value, for OBJECT. */
+/** The estimated memory of an entry in addition to its key and value, for `Op.Describe`. */
 const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
@@ -30,30 +31,37 @@ export class LockedEntries
     Writes
 {
   readonly commands: RemoteCommands = new RemoteCommands()
-  /** The declared keys, as latin1. */
+  /** The keys that the transaction has declared, as latin1. It may use no others. */
   readonly #keys = new Set<string>()
-  /** By key, as latin1: the entries before the transaction, and in this run. */
+  /**
+   * The entries by latin1 key. `#locked` has them as received, `#entries` with this round's writes.
+   */
   readonly #locked = new Map<string, Entry>()
   readonly #entries = new Map<string, Entry>()
   readonly #remote = new Map<string, RemoteCollection>()
-  /** The last entry of a key, or all deltas of a remote collection. */
+  /** The writes to commit, by key: the final entry, or all deltas of a remote collection. */
   readonly #written = new Map<string, LockedWrite[]>()
-  /** Nothing follows it: each primary makes a unit of its own entries. */
+  /** Only `OperationRunner` uses this atomic unit. At the commit, each primary opens its own. */
   readonly unit: AtomicUnit = new AtomicUnit()
-  /** The slots of each primary that is full. */
+  /** For each primary that has reported a full store: the set of its locked slots. */
   readonly #full: ReadonlySet<number>[] = []
   readonly #missing = new Map<string, Version>()
-  /** Only the primary of a key can give it a version that lasts. */
+  /**
+   * The versions of watched keys that do not exist, as their primaries sent them. `watch` records
+   * nothing, because only the primary of a key can track it.
+   */
   readonly missing: Store['missing'] = {
     versionOf: (key) => this.#missing.get(key.toString('latin1')) ?? null,
     watch: (_key, _term, unused) => unused,
   }
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
-  /** The keys of the writes of this run that have changed nothing. */
+  /**
+   * The keys of this round's writes that changed nothing. Their primaries still log these writes.
+   */
   idleKeys: Buffer[] = []
   #hasLeases = false
-  /** The time of this run, in ms since 1970. */
+  /** The time against which this round checks expiry, in ms since 1970. */
   nowMs = 0
 
   constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>) {
@@ -61,7 +69,7 @@ export class LockedEntries
     this.tagRules = tagRules
   }
 
-  /** The primaries have compared the terms of missing keys. */
+  /** No term is needed here: the primaries have checked it for the missing keys that they sent. */
   term(): null {
     return null
   }
@@ -74,19 +82,24 @@ export class LockedEntries
     return [...this.#written.values()].flat()
   }
 
-  /** The collections for which this run has used a guess. If there are any, it does not count. */
+  /**
+   * The collections whose results this round has predicted. If there are any, the round is
+   * discarded.
+   */
   get predicted(): RemoteCollection[] {
     return [...this.#remote.values()].filter(({ isPredicted }) => isPredicted)
   }
 
-  /** Whether the writes need more memory at a primary that is full. O(entries) for each of them. */
+  /** Whether the writes need more memory at a primary that is full. O(entries) per full primary. */
   get needsMissingMemory(): boolean {
     const grows = (slots: ReadonlySet<number>): boolean =>
       valueBytesIn(slots, this.#entries) > valueBytesIn(slots, this.#locked)
     return this.commands.lacksMemory || this.#full.some(grows)
   }
 
-  /** The response of the primary of `keys`. Its entries own their bytes. */
+  /**
+   * Adds the response to `LOCK` from the primary of `keys`. Its entries are kept without a copy.
+   */
   addLocked({ entries, remote, leases, missing, isFull }: Locked, keys: readonly Buffer[]): void {
     for (const key of keys) this.#keys.add(key.toString('latin1'))
     for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
@@ -102,8 +115,8 @@ export class LockedEntries
   }
 
   /**
-   * Forgets the writes of the last run. Keeps its time, so that commands which depend on the time
-   * repeat, unless that is older than a single run may take.
+   * Starts a round by discarding the writes of the last one. Keeps the last round's time unless it
+   * is older than half of `LOCK_MS`, so that time-dependent commands repeat their results.
    */
   beginRound(nowMs: number): void {
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
@@ -122,7 +135,7 @@ export class LockedEntries
     return this.#keys.has(key.toString('latin1', keyStart, keyEnd))
   }
 
-  /** The collection that this key has a placeholder for. */
+  /** Returns the remote collection under the operation's key, if its entry is a placeholder. */
   remoteAt({ key, keyStart, keyEnd }: Operation): RemoteCollection | undefined {
     return this.commands.collections.get(this.#entries.get(key.toString('latin1', keyStart, keyEnd))?.value ?? NO_BYTES)
   }
@@ -150,7 +163,7 @@ export class LockedEntries
     return { bytes: found.bytes + valueBytes + ENTRY_OVERHEAD_BYTES, idleMs: 0, frequency: null }
   }
 
-  /** `needsMissingMemory` decides when all writes are known. */
+  /** Memory checks always pass here. `needsMissingMemory` decides once all writes are known. */
   hasRoom(): boolean {
     return true
   }
@@ -207,7 +220,7 @@ export class LockedRunner extends OperationRunner {
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
     remote.needValue()
-    // The guess is that the key is missing.
+    // Until the collection is fetched for the next round, predict that the key is missing.
     return new Result()
   }
 
@@ -226,7 +239,9 @@ function nameOf({ key, keyStart, keyEnd }: Entry): string {
   return key.toString('latin1', keyStart, keyEnd)
 }
 
-/** Without tombstones, which a full store evicts. */
+/**
+ * The total size of the entries in `slots`. Tombstones do not count, as a full store evicts them.
+ */
 function valueBytesIn(slots: ReadonlySet<number>, entries: ReadonlyMap<string, Entry>): number {
   let sum = 0
   for (const { key, keyStart, keyEnd, tombstone, bytes } of entries.values())

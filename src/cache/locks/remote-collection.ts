@@ -1,15 +1,15 @@
 /**
  * Remote collection: a large collection that stays at its primary during a transaction over several
- * slots. The transaction works on a placeholder, and gets the results of its commands from trials
- * at the primary.
+ * slots. The transaction works on a placeholder. The primary executes its commands speculatively:
+ * it returns their results and undoes their changes.
  *
- * A transaction runs in one turn and cannot wait for a result. So it gets a guess, and runs again
- * when the results have arrived. Commands that do not depend on a guess are tried together. Only a
- * run without any guess counts.
+ * A transaction runs synchronously and cannot wait for a result. So it gets a prediction, and is
+ * executed again in a new round when the real results have arrived. All predicted commands of a
+ * round are sent together. Only a round without any prediction is committed.
  *
- * Each round repeats the earlier commands, so a long chain of dependent ones is cheaper on a copy.
- * The collection is therefore fetched once the commands and results of all runs are as large as it
- * is. That at most doubles a cost that does not depend on its size (the ski rental problem).
+ * Each round repeats the earlier commands, so a long chain of dependent commands is cheaper on a
+ * copy. The collection is therefore fetched once the commands and results of all rounds are as
+ * large as the collection. That at most doubles the cost (the ski rental problem).
  */
 import { CommandRunner, isRandomCommand, isSameCommand, type TriedCommand } from '../../collections/index.ts'
 import { MIN_DELTA_BYTES } from '../../model/delta.ts'
@@ -19,15 +19,15 @@ import type { CollectionKind } from '../../model/item.ts'
 import { PREDICTION_GROWTH, MIN_PREDICTIONS } from '../options.ts'
 import type { SpeculationRequest, SpeculationResponse } from '../remote/call-table.ts'
 
-/** A loop with up to this many commands on one key gets its last results as guesses. */
+/** A command that equals one of this many previous commands is predicted to repeat its result. */
 const LOOP_COMMANDS = 4
-/** The lengths and flags of a command and its result in messages. */
+/** The overhead of one command and its result in messages: lengths and flags. */
 const STEP_BYTES = 24
 
 interface Step {
   readonly command: Buffer
   readonly tried: TriedCommand
-  /** Its results were too long for the caller, so it has no effect. */
+  /** The result was too large for the response, so the command failed and changed nothing. */
   isRefused?: boolean
 }
 
@@ -36,27 +36,30 @@ export class RemoteCollection {
   readonly entry: Entry
   /** Size of the value at the primary. */
   readonly bytes: number
-  /** The commands of this run, and the following ones of the last run. */
+  /** The commands whose real results are known, in order. This round is at `#position`. */
   readonly #steps: Step[] = []
   #position = 0
   #predicted: Buffer[] = []
   #needsValue = false
   #wasRefused = false
-  /** The position of the last run, and the most by which a run has exceeded the one before. */
+  /** How many steps the last round reached, and the most steps that any round has gained. */
   #lastPosition = 0
   #mostGained = 0
-  /** Size of the commands and results of all runs. */
+  /**
+   * The total size of the commands and results of all rounds, to decide when to fetch the value.
+   */
   #usedBytes = 0
 
   constructor(entry: Entry, bytes: number) {
-    // A collection of one item, so long that a change of its expiry is a delta.
+    // The placeholder claims one item, and is long enough that EXPIRE writes a delta, not the
+    // value.
     const placeholder = Buffer.alloc(MIN_DELTA_BYTES + 1)
     placeholder.set([entry.kind, 1])
     this.entry = entry.setValue(placeholder)
     this.bytes = bytes
   }
 
-  /** Whether this run has used a guess. */
+  /** Whether this round has used a predicted result. */
   get isPredicted(): boolean {
     return this.#needsValue || this.#predicted.length > 0
   }
@@ -69,14 +72,17 @@ export class RemoteCollection {
     this.#wasRefused = false
   }
 
-  /** An operation needs all items. */
+  /**
+   * Records that an operation needs the whole collection, which is then fetched for the next round.
+   */
   needValue(): void {
     this.#needsValue = true
   }
 
   /**
-   * The result of the next command, or a guess. `null`: the guess is that of a missing key.
-   * `too many`: the run should end, because a loop may never end with guesses.
+   * Returns the known result of the next command, or else a prediction. `null`: predict the result
+   * for a missing key. `too many`: the round should end, because predictions may keep a loop
+   * running forever.
    */
   next(command: Buffer): TriedCommand | null | 'too many' {
     const steps = this.#steps
@@ -88,7 +94,8 @@ export class RemoteCollection {
     steps.length = this.#position
     this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
     if (this.#predicted.length >= MIN_PREDICTIONS + PREDICTION_GROWTH * this.#mostGained) {
-      // A loop that ignores the error may wait for an empty collection.
+      // Alternate between the error and "key is missing". A script that ignores errors may loop
+      // until the collection is empty.
       this.#wasRefused = !this.#wasRefused
       return this.#wasRefused ? 'too many' : null
     }
@@ -97,7 +104,10 @@ export class RemoteCollection {
     return last?.tried ?? null
   }
 
-  /** Notes whether the command of the last `next` was refused. Later results depend on that. */
+  /**
+   * Records whether the command of the last `next` call failed because its result was too large. If
+   * that differs from the last round, the results of all later commands are discarded.
+   */
   setRefused(isRefused: boolean): void {
     const step = this.#steps[this.#position - 1]
     if (step === undefined || this.#predicted.length > 0 || (step.isRefused === true) === isRefused) return
@@ -105,7 +115,9 @@ export class RemoteCollection {
     this.#steps.length = this.#position
   }
 
-  /** What the primary must do for the next run. */
+  /**
+   * Builds the request for the primary: to execute the predicted commands, or to send the value.
+   */
   request(): SpeculationRequest {
     const { entry } = this
     const { ms, counter, writer } = entry
@@ -116,7 +128,7 @@ export class RemoteCollection {
     return { ...base, earlier, commands: this.#predicted }
   }
 
-  /** The response to `request`. It owns its bytes. */
+  /** Stores the primary's response to `request` for the next round. Its bytes are not copied. */
   received({ value, tried }: SpeculationResponse): void {
     if (value !== null) this.entry.setValue(value)
     for (const [i, command] of this.#predicted.slice(0, tried.length).entries())
@@ -125,13 +137,13 @@ export class RemoteCollection {
   }
 }
 
-/** Executes commands on placeholders too. */
+/** A command runner that also handles placeholders, with known or predicted results. */
 export class RemoteCommands extends CommandRunner {
-  /** By placeholder. */
+  /** The remote collections, by the buffer of their placeholder. */
   readonly collections = new Map<Buffer, RemoteCollection>()
-  /** A primary has had no memory for a command. */
+  /** True if a primary had no memory for a command of this round. */
   lacksMemory = false
-  /** The random commands on copies in this run, and the following ones of the last run. */
+  /** The random commands (such as SPOP) on local collections, in order, kept for the next round. */
   readonly #random: Buffer[] = []
   #randomCount = 0
 
@@ -169,7 +181,10 @@ export class RemoteCommands extends CommandRunner {
     return tried.error
   }
 
-  /** The command with its earlier random number. Later commands may depend on the chosen items. */
+  /**
+   * Returns the command with the random number that it had in the last round. It then picks the
+   * same items, on which later commands may depend.
+   */
   #asInLastRound(command: Buffer): Buffer {
     const i = this.#randomCount++
     const last = this.#random[i]

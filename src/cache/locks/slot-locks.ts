@@ -1,14 +1,14 @@
 /**
- * Slot locks: the part of a primary in transactions over several slots (`cross-slot.ts`).
+ * Slot locks: the primary's side of transactions over several slots (`cross-slot.ts`).
  *
- * Another member locks slots, gets the entries of its keys, and releases the locks with the entries
- * that it has written. They are applied as one atomic unit, which the other member has
- * admitted for all primaries. A locked slot executes no other request, and is not transferred.
- * Requests and further locks for it wait. A lock ends after `LOCK_MS` without a call, and its owner
- * can no longer write.
+ * The coordinating member locks slots, gets the entries of its keys, and releases the locks with
+ * the entries that it has written. The primary applies these as one atomic unit, without a memory
+ * check, because the coordinator has checked all primaries. A locked slot executes no other
+ * request, and is not transferred. Requests and further locks for it wait. A lock expires after
+ * `LOCK_MS` without a call, and the coordinator can then no longer write.
  *
- * Large collections are not sent. The other member has commands tried on them, which renews its
- * locks, and sends their changes as deltas.
+ * Large collections are not sent. The primary executes commands on them speculatively, which renews
+ * the locks, and the coordinator sends their changes as deltas.
  */
 
 import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../collections/index.ts'
@@ -58,7 +58,7 @@ interface LockRequest {
 interface Lock {
   readonly slots: ReadonlySet<number>
   timer: Timer
-  /** Size of the collections that were sent on request. */
+  /** The total size of the large collections that this transaction has fetched whole. */
   fetchedBytes: number
 }
 
@@ -67,13 +67,13 @@ export class SlotLocks {
   readonly #disk: DiskWait
   readonly #commands = new SpeculativeRunner()
   readonly #found = new Entry()
-  /** By the ID of the transaction. */
+  /** The granted locks, by the ID of their transaction. */
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
   #waiting: LockRequest[] = []
   readonly #retryLater: () => void
 
-  /** `onUnlocked`: requests for the slots may be executed again. */
+  /** `onUnlocked` is called after each release, so that waiting requests can be retried. */
   constructor(context: Context, onUnlocked: () => void) {
     this.#context = context
     this.#disk = new DiskWait(context.store)
@@ -95,7 +95,7 @@ export class SlotLocks {
     else if (!this.#tryLock(request)) this.#wait(request)
   }
 
-  /** Returns false if the request has to wait. */
+  /** Grants or refuses a lock request. Returns false, without responding, if it has to wait. */
   #tryLock(request: LockRequest): boolean {
     const { id, slots, respond } = request
     const { ownership } = this.#context
@@ -145,7 +145,7 @@ export class SlotLocks {
       return bytes > maxBytes ? [] : [found.copy()]
     }
     const entries = keys.flatMap(copyOf)
-    // Writes of the transaction check and end the leases of their keys.
+    // Send the leases of the keys too, because the writes of the transaction check and end them.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
     const missing = keys.flatMap((key) => {
       const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
@@ -158,7 +158,7 @@ export class SlotLocks {
     }
   }
 
-  /** Handles `TRY`. Transactions of this member call it directly. */
+  /** Handles `SPECULATE`. Transactions of this member call it directly. */
   speculate({ id, speculations }: ValueOf<typeof SPECULATE.request>): ValueOf<typeof SPECULATE.response> {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
@@ -187,8 +187,8 @@ export class SlotLocks {
   }
 
   /**
-   * The stored entry, if it still has this version and its value. A lock does not prevent an
-   * eviction or an invalidation.
+   * Returns the stored collection if it still has this version, else `null`. It may be gone,
+   * because a lock prevents neither eviction nor invalidation.
    */
   #collectionOf(key: Buffer, version: Version): Entry | null {
     const found = this.#found
@@ -196,7 +196,10 @@ export class SlotLocks {
     return isSame && isCollection(found.kind) && found.valueEnd > found.valueStart ? found : null
   }
 
-  /** Whether a collection is gone that deltas need, and would not have expired after them. */
+  /**
+   * Whether a collection that the deltas apply to is gone. That is harmless, and ignored, if the
+   * collection would be expired or deleted after the deltas anyway.
+   */
   #lacksCollection(writes: readonly LockedWrite[]): boolean {
     const nowMs = this.#context.hybrid.physicalMs()
     const deltas = writes.filter(({ delta }) => delta !== null)
@@ -211,7 +214,7 @@ export class SlotLocks {
     entry.origin = origin
     this.#context.hybrid.observe(entry)
     if (delta === null) return this.#context.ownership.write(entry, slot)
-    // An earlier write of the unit may have evicted the collection.
+    // An earlier write of this transaction may have evicted the collection.
     const found = this.#collectionOf(entry.keyBytes(), delta)
     if (found === null || !this.#commands.follow(delta, found)) return 'stale'
     const { buffer, start, end, growthBytes } = this.#commands.collection
@@ -225,7 +228,8 @@ export class SlotLocks {
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
-    // A majority lease can lapse for a round trip, and other primaries have written their part.
+    // The majority lease may have lapsed only for a round trip. Retry instead of refusing, because
+    // other primaries may have committed their part already.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
       const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
       const later = { ...request, writes: kept, idleKeys: idleKeys.map((key) => Buffer.from(key)) }
@@ -256,7 +260,8 @@ export class SlotLocks {
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, ackMs, (confirmed) => {
-          // At the first confirmation, because that slot may be deposed before the last one.
+          // Mark the writes as acknowledged at the first confirmation, because this member may lose
+          // that slot before the last one arrives.
           if (confirmed) acknowledge()
           done(confirmed)
         })

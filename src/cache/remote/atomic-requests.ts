@@ -1,6 +1,6 @@
 /**
- * Function calls: atomic requests whose keys are in one slot travel to its primary as bytes, and
- * the `AtomicHandler` there executes them. So they cost one message and lock no slot.
+ * Atomic requests: forwards a script or transaction whose keys are all in one slot to its primary,
+ * where the `AtomicHandler` executes it. Such a request costs one message and locks no slot.
  *
  * A request that continues in later turns is the exception: its slot is locked until it ends.
  *

@@ -1,5 +1,5 @@
 /**
- * Batch messages: the operations of one turn of the event loop for one member, sent as one call.
+ * Batch messages: the operations that were collected for one member, sent as one call.
  *
  *     call      u16 n | u48 time of sending, in ms since 1970 |
  *               n x (u16 slot | operation, as in a call of kind 20)
@@ -24,7 +24,7 @@ import type { BatchResponses } from '../execute/batch-runner.ts'
 import { Flag, Op, type Operation, type Outcome, type Result } from '../operation.ts'
 import { EXISTED, ResponseStatus, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 
-/** Limit for one call. */
+/** The maximum number of operations in one batch message. */
 export const MAX_BATCH_OPERATIONS = 2048
 
 const JSON_VALUE = 1
@@ -32,7 +32,7 @@ const EXPIRES = 4
 
 export function writeResponse(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
-  // The flags of a GET change its response.
+  // The short form is only for a GET without flags that has found a string.
   if (
     entry === null ||
     operation.code !== Op.Get ||
@@ -54,7 +54,8 @@ function writeValue(writer: ByteWriter, entry: Entry): void {
 }
 
 /**
- * After `ResponseStatus.Value`. `entry` has the requested key, and refers to the reader afterwards.
+ * Reads the short response to a GET, which follows `ResponseStatus.Value`. `entry` must have the
+ * requested key. Its value then points into the reader's buffer.
  */
 export function readValue(reader: ByteReader, entry: Entry, into: Result): Outcome {
   const flags = reader.u8()
@@ -80,7 +81,7 @@ export class MemberBatchResponses implements BatchResponses {
     writeValue(this.writer, entry)
   }
 
-  /** An outcome without a version, because nothing is known of the key. */
+  /** Writes the response to a GET that found nothing: an outcome whose fields are all zero. */
   nil(): void {
     this.writer.u8(ResponseStatus.Done).u8(0).u32(0).u48(0).u16(0).u8(0)
   }
@@ -104,9 +105,9 @@ const LENGTH_BYTES = 4
 const PLAIN_KEY_AT = CONDITION_AT + 1 + LENGTH_BYTES
 
 /**
- * Fills `batch` with up to `count` operations from `buffer[at]` on, as long as they are plain reads
- * and writes in their stated slots. `readOperation` handles the first other one. Returns their
- * number.
+ * Fills `batch` with up to `count` encoded operations from `buffer[at]` on, and returns their
+ * number. Stops at the first operation that is not a plain GET or SET in the slot that it names.
+ * The caller reads that one with `readOperation`.
  */
 export function readCommandBatch(buffer: Buffer, at: number, count: number, batch: RequestBatch): number {
   const most = Math.min(count, BATCH_CAPACITY)

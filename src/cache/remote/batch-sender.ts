@@ -3,23 +3,24 @@
  * written into one buffer and sent as one call with one timer. No object is created for an
  * operation.
  *
- * A message costs as much as dozens of operations, so batches grow with the load. One is sent after
- * the first turn of the event loop that brings nothing new, and after the response to the previous
- * one. The clients that this response has served can then still add their next requests. Responses
- * to the batches of other members wait for the same turn, so that both travel in one message.
+ * A message costs as much as dozens of operations, so batches grow with the load. A batch is sent
+ * once an event-loop turn has added nothing and the previous batch is answered. The clients that
+ * this answer has served can then still add their next requests. Responses to the batches of other
+ * members wait for the same turn, so that both travel in one message.
  *
  * Order: the receiver executes a batch in order. After the first operation that it does not
  * execute, it executes no other one of the same slot. A caller may therefore add several operations
  * on one slot to a batch without waiting (`takes`). Two batches would not keep the order.
  *
- * The request router retries what was not executed. Of one caller's operations on a slot, only the
- * first is retried alone. The others follow in a new batch when it is answered.
+ * The request router retries what was not executed. If a caller has several such operations on a
+ * slot, the first is retried alone. The others follow in a new batch when the first is answered.
  *
  * Writes that wait for a replica have batches of their own, so that they delay no other client. A
- * batch waits for its slowest replica, so only those of the unsharded slot are batched.
+ * batch waits for its slowest replica, so only writes to the unsharded slot are batched.
  *
- * Reads for a replica have batches of their own, with a short timeout. What the replica does not
- * answer is retried at the primary in the same way. A read that needs room asks the replica again.
+ * Reads for a replica have batches of their own, with a short timeout. A read that the replica does
+ * not answer is retried at the primary. A read that first needs memory for its result asks the
+ * replica again.
  */
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
@@ -41,11 +42,13 @@ import { KNOWN_TERM, ResponseStatus, readError, readOutcome } from './operation-
 import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
-/** Number of batch objects to keep, and the most memory that one of them may have. */
+/** Limits for the pool of reusable batches: their number, and the buffer size of each. */
 const MAX_IDLE = 16
 const MAX_IDLE_BYTES = 64 * 1024
 
-/** Sends an operation again, either as the request or in another batch. */
+/**
+ * Starts the retry of an operation: either routes `request`, or puts `unexecuted` into a new batch.
+ */
 type BeginRetry = (request: RemoteRequest, unexecuted: Unexecuted) => void
 
 export class BatchSender {
@@ -53,22 +56,24 @@ export class BatchSender {
   readonly #router: RequestRouter
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
-  /** The batches that were not sent yet, one per member. */
+  /** The batches that were not sent yet: at most one for each member and kind. */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
-  /** Each sends a response to another member. */
+  /**
+   * Deferred responses to other members, as functions that send them along with the next batches.
+   */
   readonly #responses: (() => void)[] = []
-  /** Reused for each operation of a response. */
+  /** Reused to decode each outcome in the response to a batch. */
   readonly #outcome = new Result()
   readonly #value = new Entry()
-  /** By member: number of unanswered batches. */
+  /** The number of unanswered batches by member, not counting those of kind `acknowledged`. */
   readonly #underWay = new Map<string, number>()
   readonly #sendCollectedSoon: () => void
   readonly #sendCollectedLater: () => void
   #lastNumber = 0
-  /** An operation or a response has arrived in this turn. */
+  /** True if an operation or a response has arrived in this event-loop turn. */
   #isBusy = false
-  /** When the present run of such turns began, in ms of the clock. */
+  /** When the current series of busy turns began, by `Clock.now`. Infinite if there is none. */
   #busySinceMs = Number.POSITIVE_INFINITY
 
   constructor(context: Context, router: RequestRouter, replicaReads: ReplicaReads, counters: Counters) {
@@ -81,8 +86,9 @@ export class BatchSender {
   }
 
   /**
-   * Adds the operation to the batch for a member and copies its bytes. Returns false, without any
-   * effect, if it must be sent alone. `copyAgeMs`: the member is a replica, which may be this old.
+   * Copies the operation into the batch for the member `name`. Returns false, without any effect,
+   * if it must be sent alone. `copyAgeMs` is set for a read from a replica, and limits its
+   * staleness.
    */
   send(
     operation: Operation,
@@ -109,7 +115,7 @@ export class BatchSender {
     return true
   }
 
-  /** Whether `send` would add the operation to the batch in `Operation.batch`. */
+  /** Whether `send` would add the operation to the batch that `operation.batch` names. */
   takes(operation: Operation, name: string): boolean {
     return takes(this.#collectingFor(name, this.#kindAtPrimary(operation, name)), operation)
   }
@@ -120,12 +126,18 @@ export class BatchSender {
     return isBatched && batch === this.#collectingFor(name, 'acknowledged')?.number ? 'acknowledged' : 'plain'
   }
 
-  /** The replica whose batch is the one in `Operation.batch` and would take the read, or `null`. */
+  /**
+   * If `operation.batch` names a batch of replica reads that can take this read, returns its
+   * receiver. Otherwise `null`.
+   */
   copyOf(operation: Operation): string | null {
     return this.#collecting.find((batch) => batch.kind === 'replica-read' && takes(batch, operation))?.name ?? null
   }
 
-  /** Copies a response to another member, and sends it with the next batches if some may follow. */
+  /**
+   * Sends the response to another member's batch. If this member is collecting batches, a small
+   * response is copied and deferred, so that it travels in the same message.
+   */
   respond(response: Buffer, send: (response: Buffer) => void): void {
     const isCollecting = this.#isBusy || this.#busySinceMs !== Number.POSITIVE_INFINITY
     if ((!isCollecting && this.#collecting.length === 0) || response.length > MAX_BATCHED_BYTES) {
@@ -137,7 +149,7 @@ export class BatchSender {
     this.#sendWhenQuiet()
   }
 
-  /** Drops unsent operations. */
+  /** Ends all batches that were not sent yet, as if their receivers were unreachable. */
   close(): void {
     for (const batch of this.#collecting.splice(0)) {
       batch.body(0)
@@ -169,7 +181,10 @@ export class BatchSender {
     this.#sendCollectedSoon()
   }
 
-  /** A batch for a member with an unanswered one follows after the answer or `MAX_HELD_MS`. */
+  /**
+   * Sends the deferred responses and collected batches, unless more operations keep arriving. A
+   * batch waits up to `MAX_HELD_MS` while an earlier batch to the same member is unanswered.
+   */
   #sendCollected(): void {
     const nowMs = this.#context.clock.cachedNow()
     this.#busySinceMs = Math.min(this.#busySinceMs, nowMs)
@@ -229,7 +244,10 @@ export class BatchSender {
     this.#sendWhenQuiet()
   }
 
-  /** Throws `MalformedError`. Operations without a response count as lost. */
+  /**
+   * Passes each result in a response to its callback. Throws `MalformedError`, and the remaining
+   * operations then count as lost.
+   */
   #read(batch: Batch, body: Buffer): void {
     const reader = new ByteReader(body)
     const { count } = batch
@@ -250,7 +268,8 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
-    // Reads behind one that needs room are returned too.
+    // A replica also returns the reads that follow one whose result needs memory. That does not
+    // mean that the replica is unavailable.
     const isAvailable =
       how === ResponseStatus.Error || how === ResponseStatus.NoRoom || batch.retries.has(batch.slot(i))
     if (batch.kind === 'replica-read' && !isAvailable) this.#replicaReads.avoid(batch.name)
@@ -307,8 +326,8 @@ export class BatchSender {
   }
 
   /**
-   * Retries the next operation that was not executed: alone with `begin`, or after its predecessors
-   * of the same caller and slot.
+   * Retries the batch's next unanswered operation with `begin`. If an earlier operation of the same
+   * caller and slot is being retried, queues it behind that one instead.
    */
   #retry(batch: Batch, done: Done<Outcome>, begin: BeginRetry): void {
     const i = batch.answered++
@@ -335,14 +354,17 @@ export class BatchSender {
       if (request.neededRoom) retry.deadlineMs = this.#context.clock.now() + this.#context.forwardTimeoutMs
       if (error === null) done(null, outcome)
       else done(error, null)
-      // In a later turn, because the rest of the response may add to the queue.
+      // Wait for a later turn, because the rest of the batch's response may still add to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
     }
     const request = this.#router.requestFor(operation, retry.slot, finish)
     begin(request, { operation, done: finish })
   }
 
-  /** Sends the queue as one batch. If no member can accept it, only the first is retried. */
+  /**
+   * Sends the queued operations to their primary as one batch. If the primary is unknown or is this
+   * member, or the deadline has passed, retries only the first operation.
+   */
   #retryQueue(retry: SlotRetry): void {
     const { slot, deadlineMs, queue } = retry
     if (retry.inFlight > 0 || queue.length === 0) return

@@ -2,13 +2,14 @@
  * Batch server: executes the batches of other members in one loop, directly on the received bytes,
  * and writes the results into one buffer.
  *
- * An operation is executed if this member is primary of its slot. Consecutive reads and writes
- * without options are looked up together, like those of a client. Operations that would have to
- * wait are returned for a single request. So are those whose result is not small, or does not fit
- * into the response any more: their sender makes room first. Such an operation, and a write that
- * waits for the disk, is returned with the later operations on its slot, so that it delays no other
- * request of the batch. A read with a maximum staleness is also executed if the copy here is not
- * older. If writes wait for a replica, the response is sent when all have their outcome.
+ * An operation is executed if this member is primary of its slot. A read that accepts stale data is
+ * also executed if the local replica is fresh enough. Consecutive reads and writes without options
+ * are looked up together, like those of a client. If writes wait for a replica, the response is
+ * sent when all have their outcome.
+ *
+ * An operation that would have to wait is returned unexecuted, and its sender repeats it as a
+ * single request. The same happens if its result is large or no longer fits into the response, or
+ * if it waits for the disk. Later operations on its slot are returned too, to keep their order.
  */
 
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
@@ -29,10 +30,12 @@ import { KNOWN_TERM, ResponseStatus, readOperation, writeError, writeOutcome } f
 
 const KEPT_BYTES = 1024 * 1024
 
-/** `readCommandBatch` reads plain requests only. */
+/**
+ * The callback for outcomes of full operations. `readCommandBatch` yields only plain GET and SET.
+ */
 const NO_OPERATIONS = (): void => {}
 
-/** A response whose parts become known in any order. */
+/** The response to a batch whose writes wait for replicas. Its parts are completed in any order. */
 class LateResponse {
   readonly #parts: Buffer[] = []
   #missing = 0
@@ -40,14 +43,14 @@ class LateResponse {
   /** Approximate size of all parts. */
   bytes = 0
 
-  /** Moves the content of the writer to the end. */
+  /** Appends the content of `writer` as a finished part, and resets the writer. */
   append(writer: ByteWriter): void {
     if (writer.length > 0) this.#parts.push(Buffer.from(writer.view()))
     this.bytes += writer.length
     writer.reset()
   }
 
-  /** Adds a part at the end. The returned function gets its content. */
+  /** Appends a part whose content is not known yet. Returns the function that fills it. */
   reserve(): (part: Buffer) => void {
     const index = this.#parts.push(NO_BYTES) - 1
     this.#missing++
@@ -69,17 +72,20 @@ export class BatchServer {
   readonly #sender: BatchSender
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
-  /** What comes before `#response`. `null` unless a write of this batch waits for a replica. */
+  /** The results that precede those in `#response`. `null` unless a write waits for a replica. */
   #late: LateResponse | null = null
   readonly #responses = new MemberBatchResponses(this.#response)
   readonly #batchRunner: BatchRunner
   readonly #group = new OperationBatch()
-  /** Number of the next operations to execute one by one. */
+  /** How many of the next operations must be executed one by one, outside the fast path. */
   #single = 0
   readonly #disk: DiskWait
   /** The slot of `#operation`. */
   #slot = 0
-  /** The slots with an operation that was returned because of the disk or its size. */
+  /**
+   * The slots on which this batch has returned an operation, because it needs the disk or has a
+   * large result. Later operations on these slots are returned too, to keep their order.
+   */
   readonly #heldSlots = new Set<number>()
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
@@ -90,8 +96,8 @@ export class BatchServer {
   }
 
   /**
-   * `runs` is separate from the one for clients, because statistics count where a request was
-   * received.
+   * `batchRunner` must have counters of its own, because a request counts in the statistics of the
+   * member that received it from the client.
    */
   constructor(
     context: Context,
@@ -165,8 +171,8 @@ export class BatchServer {
   }
 
   /**
-   * Executes the next operations together, as far as possible, and returns their number. Sets how
-   * many must be executed one by one afterwards.
+   * Executes the next plain GETs and SETs together, and returns their number. Sets `#single` to the
+   * number of operations that must be executed one by one afterwards.
    */
   #executeGroup(reader: ByteReader, left: number): number {
     const group = this.#group

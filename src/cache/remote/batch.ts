@@ -16,19 +16,21 @@ const COUNT_BYTES = 2
 const SENT_BYTES = 6
 const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
-/** If a member does not answer, there may be as many batches as waiting clients. */
+/**
+ * The initial buffer size in bytes. Small, because a silent member can cause one batch per client.
+ */
 const CAPACITY = 512
 const NOBODY: Done<Outcome> = () => {}
 
-/** An operation that was not executed. It owns its bytes. */
+/** An operation that must be retried, with its callback. The operation is a deep copy. */
 export interface Unexecuted {
   readonly operation: Operation
   readonly done: Done<Outcome>
 }
 
 /**
- * The operations of one connection on one slot that were not executed. Those of other connections
- * must not delay them, because they may wait for room.
+ * The unexecuted operations of one connection on one slot. Each connection has its own queue, so
+ * that one that waits for response memory delays no other.
  */
 export interface SlotRetry {
   readonly slot: number
@@ -36,7 +38,7 @@ export interface SlotRetry {
   deadlineMs: number
   /** Number of operations that are being retried alone. */
   inFlight: number
-  /** Operations to retry after those, in order. */
+  /** Operations to retry, in order, once `inFlight` is 0. */
   readonly queue: Unexecuted[]
 }
 
@@ -50,17 +52,17 @@ export interface SlotRetry {
 export type BatchKind = 'plain' | 'acknowledged' | 'replica-read'
 
 export class Batch {
-  /** The receiver. */
+  /** The name of the member that receives the batch. */
   name = ''
   kind: BatchKind = 'plain'
-  /** Unique for this member, and above 0. */
+  /** Identifies the batch in `Operation.batch`. Unique on this member, and above 0. */
   number = 0
   deadlineMs = 0
-  /** When the first operation was received, in ms of the clock. */
+  /** When the batch's first operation was received, by `Clock.now`. */
   receivedMs = 0
-  /** The response to the message was lost. */
+  /** True if the batch was sent and its response was lost, so it may have been executed. */
   isLost = false
-  /** Number of answered operations, which are the first ones. */
+  /** The number of operations that are answered. They are answered in order. */
   answered = 0
   readonly #writer = new ByteWriter(CAPACITY)
   count = 0
@@ -73,7 +75,7 @@ export class Batch {
   readonly #requesters: (Requester | null)[] = []
   readonly #rooms: (ResponseRoom | null)[] = []
   readonly #timings: (Timing | null)[] = []
-  /** By slot. */
+  /** The operations of this batch that are being retried, by slot. */
   readonly retries = new Map<number, SlotRetry[]>()
 
   /** Starts a new batch. */
@@ -89,7 +91,7 @@ export class Batch {
     return this
   }
 
-  /** All operations are answered. Drops all references. */
+  /** Prepares the batch for reuse after all operations are answered, and drops all references. */
   clear(): void {
     for (let i = 0; i < this.count; i++) {
       this.#dones[i] = NOBODY
@@ -103,7 +105,7 @@ export class Batch {
     this.retries.clear()
   }
 
-  /** Size of the buffer. */
+  /** The size of the batch's buffer in bytes. */
   get capacity(): number {
     return this.#writer.capacity
   }
@@ -129,8 +131,8 @@ export class Batch {
   }
 
   /**
-   * The message with the result of `HybridClock.sentMs`. Nothing can be added afterwards. Valid
-   * until `clear`.
+   * Completes the message and returns it. `sentMs` comes from `HybridClock.sentMs`. Nothing can be
+   * added afterwards. The bytes are valid until `clear`.
    */
   body(sentMs: number): Buffer {
     const body = this.#writer.view()
@@ -160,7 +162,7 @@ export class Batch {
     return this.#keyEnds[i] as number
   }
 
-  /** Returns a copy that owns its bytes. */
+  /** Decodes operation `i` from the sent message, and returns a deep copy for a retry. */
   operation(i: number): Operation {
     const operation = readOperation(
       new ByteReader(this.sent, (this.#starts[i] as number) + SLOT_BYTES),
@@ -179,8 +181,8 @@ export class Batch {
   }
 
   /**
-   * Unanswered operations that are followed by a write of the same caller to the same key. A second
-   * execution would undo that write or read its value.
+   * Returns the indices of unanswered operations that are followed by a pipelined write to the same
+   * key. They must not be resent: they would undo that write or read its value.
    */
   overwritten(): ReadonlySet<number> {
     const overwritten = new Set<number>()

@@ -3,8 +3,8 @@
  * The calls that forward operations are in `operation-messages.ts`,
  * `batch-messages.ts` and `atomic-requests.ts`.
  *
- * Members of two releases run together during an update. So a layout only gets further fields at
- * its end.
+ * Members of two releases run together during an update. So new fields may only be appended to a
+ * layout.
  */
 
 import type { TriedCommand } from '../../collections/index.ts'
@@ -109,47 +109,58 @@ const scanQuery: Layout<ScanQuery> = {
   },
 }
 
-/** Entries above `after` in byte order, and the last key that was examined, or `null` for all. */
+/**
+ * One member's part of an ordered scan: its entries after the key `after`, and the last key that it
+ * examined (`null` if it has reached the end).
+ */
 export const SCAN = fanOut(
   CallKind.Scan,
   scanQuery,
   nullable(struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) })),
 )
 
-/** The entries below the cursor `end`. */
+/** One member's part of a cursor scan: its entries with positions before the cursor `end`. */
 const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
-/** Keys from a cursor on. */
+/** Asks for about `count` keys of one database, starting at a cursor, for SCAN. */
 export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database: u8 }), cursorPage)
-/** Entries of all databases from a cursor on, in slots that follow each other. */
+/** Asks for the entries of all databases, starting at a cursor, from consecutive slots. */
 export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
 
 /** The size of each database. */
 export const SIZE = fanOut(CallKind.Size, nothing, list(u8, struct({ keys: f64, expiring: f64 })))
 /** A random key of a database. */
 export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
-/** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
+/**
+ * Counts the keys with a stored prefix. If `hashes` has tag hashes, a key needs one of these tags.
+ */
 export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
-/** The highest stamp that a member knows, and its stamp time. */
+/** The highest version stamp that a member knows, and the time of its hybrid clock in ms. */
 const clocks = struct({ latest: stamp, stampMs: u48 })
 export type Clocks = ValueOf<typeof clocks>
 
-/** The receiver applies a rule in the request with its highest stamp. */
+/**
+ * Asks for a member's clocks before a flush or invalidation. If the request has an invalidation
+ * rule, the receiver applies it at once, up to its own highest stamp.
+ */
 export const CLOCK = call(CallKind.Clock, nullable(rule), clocks)
-/** Deletes everything up to a stamp. The database `DATABASES` means all. */
+/** Deletes the entries of a database up to a stamp. The number `DATABASES` means all databases. */
 export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
 export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
-/** `latest` is the highest stamp of all members. The rules may be above it. */
+/**
+ * Invalidates tags. `latest` is the highest stamp of all members. The rules may have a later one.
+ */
 export const INVALIDATE_TAGS = call(
   CallKind.InvalidateTags,
   struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }),
   nothing,
 )
 
-/** A message for the subscribers of a channel. Returns their number. */
+/** Delivers a message to the receiver's subscribers of a channel. Returns their number. */
 export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
 /**
- * The spans of the replicas of slots, see `wait-for-replicas.ts`. `null`: ask their primaries again.
+ * For WAIT: asks a primary how far back each replica has all writes to the slots, in ms (see
+ * `wait-for-replicas.ts`). The response `null` means that the caller must find the primaries again.
  */
 export const WAIT = call(
   CallKind.Wait,
@@ -159,10 +170,12 @@ export const WAIT = call(
 
 const locked = struct({
   entries: list(u32, entry),
-  /** Collections that stay at the primary: their entries without a value, and its size. */
+  /**
+   * Large collections that stay at the primary: each entry without its value, and the value's size.
+   */
   remote: list(u32, struct({ entry, bytes: u32 })),
   leases: list(u32, entry),
-  /** The versions of watched keys without a value. */
+  /** The versions of watched keys that do not exist. */
   missing: list(u32, struct({ key: block, ms: u48, counter: u16, writer: text })),
   /** The primary has no memory for a further value. */
   isFull: bool,
@@ -171,8 +184,8 @@ export type Locked = ValueOf<typeof locked>
 
 /**
  * Locks the slots of keys for the transaction `id`, and returns the entries and leases that exist.
- * Refused if the caller must find the primaries again. The ID has the name of the caller, because
- * the call may arrive through a relay.
+ * Refused if the receiver is not the primary or the wait has timed out. The ID contains the name of
+ * the caller, because the call may arrive through a relay.
  */
 export const LOCK = call(
   CallKind.Lock,
@@ -180,7 +193,10 @@ export const LOCK = call(
   reply(locked),
 )
 
-/** Without commands, a request for the value. The version is the one that `LOCK` has returned. */
+/**
+ * Asks the primary to execute `commands` speculatively on a collection, after the `earlier` ones.
+ * Without commands, asks for the whole value. The version is the one that `LOCK` has returned.
+ */
 const speculationRequest = struct({
   key: block,
   ms: u48,
@@ -200,13 +216,14 @@ const triedCommand = struct<TriedCommand>({
   effect: nullable(block),
   emptied: bool,
 })
-/** `tried` may end before the last command. */
+/** The whole value if it was requested, or the results, which may cover only the first commands. */
 const speculationResponse = struct({ value: nullable(block), tried: list(u32, triedCommand) })
 export type SpeculationResponse = ValueOf<typeof speculationResponse>
 
 /**
- * Tries commands on locked collections without changing them, and renews the locks. The response
- * may end before the last collection. Refused if the locks have ended or a collection is gone.
+ * Executes commands speculatively on locked collections, without changing them, and renews the
+ * locks. The response may cover only the first collections. Refused if the locks have expired or a
+ * collection is gone.
  */
 export const SPECULATE = call(
   CallKind.Try,
@@ -214,7 +231,7 @@ export const SPECULATE = call(
   reply(list(u32, speculationResponse)),
 )
 
-/** With a delta, the entry has no value. */
+/** One write of a cross-slot transaction. If it has a delta, its entry has no value. */
 const lockedWrite = struct({
   entry,
   event: u8,
@@ -258,7 +275,7 @@ export const MEMBER_STATS = call(
     followers,
   }),
 )
-/** The receiver leaves permanently. */
+/** Asks the receiver to leave the cluster permanently. */
 export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
 /** See `Topology.forceFailover`. */
 export const FORCE_FAILOVER = call(CallKind.ForceFailover, nothing, u32)

@@ -34,13 +34,15 @@ import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
 import { WaitForReplicas } from './wait-for-replicas.ts'
 
-/** The keys with a stored prefix. If there are hashes of tags, only those with one of the tags. */
+/**
+ * Selects the keys with a stored prefix. If `hashes` has tag hashes, a key needs one of these tags.
+ */
 interface CountQuery {
   readonly prefix: Buffer
   readonly hashes: readonly number[]
 }
 
-/** By database. */
+/** The sizes of all databases, indexed by their number. */
 type Sizes = readonly DatabaseSize[]
 
 export class ClusterCommands implements Cluster {
@@ -53,7 +55,7 @@ export class ClusterCommands implements Cluster {
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
-  /** Who waits for the next count of keys. `null` unless one is in progress. */
+  /** The callers that wait for the next count of keys. `null` unless a count is in progress. */
   #nextSizes: Done<Sizes>[] | null = null
 
   constructor(context: Context, fanOut: FanOut) {
@@ -74,7 +76,10 @@ export class ClusterCommands implements Cluster {
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
   }
 
-  /** Without a response, the caller reports this member as unreached. */
+  /**
+   * Registers the handler for a flush or an invalidation, which responds once the change is on
+   * disk. If the disk fails, it does not respond, and the caller reports this member as unreached.
+   */
   #handleChange<Request>(call: Call<Request, void>, change: (request: Request) => void): void {
     this.#calls.handle(call, (request, respond) => {
       change(request)
@@ -89,8 +94,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Callers that come during a count share the next one, or the error of this one. Many clients
-   * send INFO when they connect, so thousands may ask during a failover.
+   * Counts the keys of each database. Callers that arrive during a count share the next count, or
+   * the error of the current one. Many clients send INFO when they connect, so thousands may ask
+   * during a failover.
    */
   sizes(done: Done<Sizes>): void {
     if (this.#nextSizes === null) this.#countSizes([done])
@@ -112,7 +118,7 @@ export class ClusterCommands implements Cluster {
     })
   }
 
-  /** Chooses a member by its number of keys, then one of its keys. */
+  /** Chooses a member at random, weighted by its number of keys, and then one of its keys. */
   randomKey(database: number, done: Done<Buffer | null>): void {
     this.#fanOut.ask(this.#sizes, undefined, (error, responses) => {
       if (error !== null) done(error, null)
@@ -129,7 +135,10 @@ export class ClusterCommands implements Cluster {
     })
   }
 
-  /** Flushes a database whose entries all have their primary here, so no other clock counts. */
+  /**
+   * Flushes an unsharded database synchronously. This member is the primary of all its entries, so
+   * it need not ask the others for their clocks.
+   */
   flushAtOnce(database: number): void {
     if (this.#context.ownership.refusesWrites) throw writesRefused()
     const stamp = withMargin(this.#clockHere(null))
@@ -149,8 +158,9 @@ export class ClusterCommands implements Cluster {
         this.#context.ownership.invalidate(rule)
         this.#tellOthers(INVALIDATE, rule, unreached, done)
       }
-      // The margin covers the unknown clocks. A rule in the future would put all new versions ahead
-      // of later writes on the other side, so it waits until the margin has passed.
+      // If members were not reached, their clocks are unknown, and the rule needs a safety margin.
+      // Wait out the margin first: a rule in the future would push new versions here ahead of later
+      // writes on the unreached members.
       if (unreached.length === 0) invalidateUpTo(clocks.latest)
       else this.#context.clock.after(FLUSH_MARGIN_MS, () => invalidateUpTo(withMargin(clocks)))
     })
@@ -164,7 +174,8 @@ export class ClusterCommands implements Cluster {
       return
     }
     this.#askClocks(null, done, ({ latest }, unreached) => {
-      // From the clock, so that thousands of commands a second do not add their margins up.
+      // The margin is added to the clock, not to `latest`, so that the margins of frequent
+      // invalidations do not accumulate.
       const aheadMs = hybrid.stampMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
       const rules = hashes.map((hash) => ({ ms, counter, hash }))
@@ -175,12 +186,13 @@ export class ClusterCommands implements Cluster {
 
   #invalidateTagsHere(latest: Stamp, rules: readonly TagRule[]): void {
     const { hybrid, store } = this.#context
-    // The clocks of all members, without the margin. The rules must not cover later leases.
+    // Advance the clock past the highest stamp of all members, without the margin, so that the
+    // rules do not hide leases that are granted later.
     hybrid.observe(latest)
     store.invalidateTags(rules, hybrid.physicalMs())
   }
 
-  /** Reads all keys with the prefix. */
+  /** Counts the matching keys on all members. Each member reads all its keys with the prefix. */
   count(query: CountQuery, done: Done<number>): void {
     this.#fanOut.ask(
       this.#countOf,
@@ -190,8 +202,8 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Asks all members for their clocks, and calls `next` with the highest one, and with the members
-   * that may only be isolated. These keep their entries until they are reached again.
+   * Asks all members for their clocks. Calls `next` with the highest values, and with the members
+   * that were not reached. Those may only be partitioned, and keep their entries until they return.
    */
   #askClocks(
     prefix: Buffer | null,
@@ -200,7 +212,7 @@ export class ClusterCommands implements Cluster {
     untilMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs,
   ): void {
     const { clock, hybrid, ownership } = this.#context
-    // Until then, it knows neither the members that have the entries nor their time.
+    // Before this member has joined, it knows neither the other members nor their time, so wait.
     if (!ownership.hasJoined) {
       if (clock.now() < untilMs) clock.after(FAN_OUT_RETRY_MS, () => this.#askClocks(prefix, done, next, untilMs))
       else done(new CacheError('TRY_AGAIN', 'this member has not joined its cluster yet'), null)
@@ -213,7 +225,7 @@ export class ClusterCommands implements Cluster {
     const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.stampMs(), counter: 0 } as const)
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
-      // Without the clock of a member, its entries may be above the stamp.
+      // A member that did not answer counts as unreached: its entries may be newer than the stamp.
       next([...clocks.values()].reduce(laterClocks, own), [
         ...unreachable,
         ...names.filter((name) => !clocks.has(name)),
@@ -222,13 +234,14 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Reads the clock, and hides the keys of `asked`, a rule with the time of the request, at once.
-   * Otherwise an EXPIRE could give an old value a version above the final rule.
+   * Returns this member's clocks. If `asked` is a prefix rule, stamped with the time of the
+   * request, hides its keys at once. Otherwise an EXPIRE could give an old value a version that is
+   * newer than the final rule.
    */
   #clockHere(asked: InvalidationRule | null): Clocks {
     const { ownership, hybrid } = this.#context
     const latest = this.#latest()
-    // A late request would also hide values that were written after the response to the client.
+    // Ignore a late request: it would hide values written after the client has got its response.
     if (asked !== null && hybrid.stampMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
     return { latest, stampMs: hybrid.settled ? hybrid.stampMs() : 0 }
   }
@@ -266,13 +279,14 @@ export class ClusterCommands implements Cluster {
     const { ownership, clock, forwardTimeoutMs } = this.#context
     let receivers = this.#deliver(channel, message)
     const names = ownership.otherMembers()
-    // The caller may reuse its bytes.
+    // Copy the bytes for other members, because the caller may reuse them before a retry.
     const request =
       names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
     // Long enough for a member that starts to open its connections, and for a failover.
     const untilMs = clock.now() + forwardTimeoutMs
     const tell = (name: string, told: (untold: string | null) => void): void => {
-      // The connection of a member that leaves can close before gossip says so.
+      // Wait a moment for a failed member: if it is leaving, its connection can close before gossip
+      // reports that.
       const later = (next: () => void): void => {
         if (untilMs - clock.now() <= PUBLISH_RETRY_MS || !ownership.otherMembers().includes(name)) told(name)
         else clock.after(PUBLISH_RETRY_MS, next)
@@ -281,13 +295,13 @@ export class ClusterCommands implements Cluster {
       this.#calls.call(name, PUBLISH, request, Math.max(1, untilMs - clock.now()), (failure, count) => {
         receivers += count ?? 0
         if (failure === null) told(null)
-        // It is sent again only if it has certainly not been sent, so that nobody gets it twice.
+        // Resend only if the message has certainly not been sent, so that nobody gets it twice.
         else if (failure === 'unreachable' || failure === 'busy') later(() => tell(name, told))
         else awaitLeave()
       })
     }
     gather(names, tell, (untold) => {
-      // Members that have left have no subscribers.
+      // Ignore the members that have left the cluster meanwhile, because they have no subscribers.
       const left = ownership.otherMembers().filter((name) => untold.includes(name)).length
       if (left === 0) done(null, receivers)
       else done(partlyPublished(receivers, left), null)
@@ -302,7 +316,7 @@ export class ClusterCommands implements Cluster {
       this.#calls.call(name, call, question, Math.max(1, untilMs - clock.now()), (failure, response) => {
         if (failure === null) responses.push(response as R)
         if (failure === null || !this.others.includes(name)) asked(false)
-        // The connection of a member opens after gossip says so, and can close before.
+        // Retry: a member's connection can open later, and close earlier, than gossip reports.
         else if (untilMs - clock.now() > PUBLISH_RETRY_MS) clock.after(PUBLISH_RETRY_MS, () => ask(name, asked))
         else asked(true)
       })
@@ -332,8 +346,8 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Chooses among the remaining members. If all keys of a member have expired, another one is
-   * chosen.
+   * Gets a random key from one of the members in `sizes`, weighted by their numbers of keys. If all
+   * keys of that member have expired, tries another member.
    */
   #sampleFrom(database: number, sizes: readonly MemberResponse<Sizes>[], done: Done<Buffer | null>): void {
     const keys = sum(sizes.map(({ response }) => response[database]?.keys ?? 0))
@@ -344,7 +358,7 @@ export class ClusterCommands implements Cluster {
     const sampled = sample(sizes, database, this.#context.random.next() * keys)
     const answered: Done<readonly MemberResponse<Buffer | null>[]> = (error, responses) => {
       if (error !== null) done(error, null)
-      // The member is no longer part of the plan.
+      // The chosen member is no longer primary of any slot, so start again.
       else if (responses[0] === undefined) this.randomKey(database, done)
       else if (responses[0].response !== null) done(null, responses[0].response)
       else {
@@ -362,14 +376,15 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * At or above every stamp that was created or stored here. Stamps of a member that is gone may be
-   * ahead of every clock.
+   * Returns a stamp at or above every stamp that was created or stored here. The clock alone is not
+   * enough: stored stamps of a member that is gone may be ahead of every clock.
    */
   #latest(): Stamp {
     const clock = this.#context.hybrid.current()
     const { rules, highestStamp } = this.#context.store
     const latest = compareStamps(clock, highestStamp) > 0 ? clock : highestStamp
-    // Stamps above a rule that is ahead of the clock are in its millisecond.
+    // If a rule is ahead of the clock, later writes are stamped within the rule's millisecond. So
+    // cover that whole millisecond.
     return compareStamps(latest, rules.highest) > 0 ? latest : { ms: rules.highest.ms, counter: MAX_COUNTER }
   }
 
@@ -412,8 +427,8 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Calls `done` immediately, unless so many entries have expired that the search takes several
-   * turns of the event loop.
+   * Finds a random key in this member's primary slots. Calls `done` immediately, unless so many
+   * entries have expired that the search takes several turns of the event loop.
    */
   #randomKeyHere(database: number, done: (key: Buffer | null) => void): void {
     const into = new Entry()
@@ -428,7 +443,7 @@ export class ClusterCommands implements Cluster {
   }
 }
 
-/** The member that has the key with this index, counted over all members. */
+/** Returns the member that has the key with this index, if the keys of all members are numbered. */
 function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index: number): string | null {
   let below = 0
   for (const { name, response } of sizes) {

@@ -1,10 +1,10 @@
 /**
  * Fan-out: sends a request to all members, each for the slots that it is primary of.
  *
- * The plan follows from the routing tables and is valid only as long as they are. A request
- * contains the version of the receiver's table. If the table has changed, the receiver refuses, and
- * a new plan is made. So every key is covered exactly once. While a slot has no primary, there is
- * no plan.
+ * A plan lists the members to ask. It is derived from their routing tables, and valid until one of
+ * these changes. A request contains the version of the receiver's table. If the table has changed,
+ * the receiver refuses, and a new plan is made. So every key is covered exactly once. While a slot
+ * has no primary, there is no plan.
  */
 
 import { CacheError, type Done } from '../../model/errors.ts'
@@ -15,7 +15,7 @@ import type { FanOutCall, Reply } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 
 interface FanOutMember {
-  /** `null` for this member. */
+  /** The name of the member to ask, or `null` for this member. */
   readonly name: string | null
   readonly primaryVersion: number
 }
@@ -28,12 +28,14 @@ interface FanOutPlan {
 /** A question that every member answers for the slots that it is primary of. */
 export interface Question<Query, Response> {
   readonly call: FanOutCall<Query, Response>
-  /** The response of this member, immediately or later. `refused` if it must be asked again. */
+  /**
+   * Computes this member's response, immediately or later. `refused` makes the caller ask again.
+   */
   readonly response: (query: Query, done: (response: Response | 'refused') => void) => void
 }
 
 export interface MemberResponse<Response> {
-  /** `null` for this member. */
+  /** The name of the member that responded, or `null` for this member. */
   readonly name: string | null
   readonly response: Response
 }
@@ -50,7 +52,9 @@ export class FanOut {
     this.#calls = new MemberCalls(context.calls)
   }
 
-  /** Answers this call of other members. Returns the question for `ask`. */
+  /**
+   * Registers `response` as the handler of this call, and returns the question to pass to `ask`.
+   */
   serve<Query, Response>(
     call: FanOutCall<Query, Response>,
     response: Question<Query, Response>['response'],
@@ -63,8 +67,8 @@ export class FanOut {
   }
 
   /**
-   * `null` while a slot has no primary or a routing table is missing. Cached until routes change,
-   * `null` only for a moment.
+   * Returns the members to ask, or `null` while a slot has no primary or a routing table is
+   * missing. A plan is cached until routes change, and a `null` result for at most `REPLAN_MS`.
    */
   #makePlan(): FanOutPlan | null {
     const { routeVersion, primaryVersion } = this.#context.ownership
@@ -91,9 +95,9 @@ export class FanOut {
   }
 
   /**
-   * Asks the members of one plan, except those that `isAsked` excludes, and returns their
-   * responses. Makes new plans until one was valid for all, or until the timeout. Immediate if this
-   * member has all slots. The name of this member is `null`.
+   * Asks every primary that `isAsked` accepts, and returns their responses. If a member refuses or
+   * fails, asks all again with a new plan, until the timeout. Can call back synchronously if this
+   * member has all slots. `isAsked` gets `null` for this member.
    */
   ask<Query, Response>(
     question: Question<Query, Response>,
@@ -132,7 +136,10 @@ export class FanOut {
     attempt()
   }
 
-  /** Refuses unless the plan with this version stays valid until the response is known. */
+  /**
+   * Answers a question here. Refuses if this member is fenced, or if its primary slots differ from
+   * `primaryVersion` before or after the response is computed.
+   */
   #respondHere<Query, Response>(
     question: Question<Query, Response>,
     query: Query,

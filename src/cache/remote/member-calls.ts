@@ -12,7 +12,7 @@ export interface Call<Request, Response> {
   readonly response: Layout<Response>
 }
 
-/** After a failure, the response is `null`. */
+/** The callback of a call to another member. If `failure` is set, `response` is `null`. */
 export type CallDone<Response> = (failure: string | null, response: Response | null) => void
 
 export class MemberCalls {
@@ -22,14 +22,16 @@ export class MemberCalls {
     this.#calls = calls
   }
 
-  /** The request owns its bytes. */
+  /**
+   * Registers the handler for a call from other members. The handler may keep the decoded request.
+   */
   handle<Q, R>(call: Call<Q, R>, handler: (request: Q, respond: (response: R) => void) => void): void {
     this.#calls.handle(call.kind, (_from, body, respond) => {
       handler(decode(call.request, body), (response) => respond?.(encode(call.response, response)))
     })
   }
 
-  /** The response owns its bytes. See `CacheCalls.call`. */
+  /** Calls another member, see `CacheCalls.call`. The callback may keep the decoded response. */
   call<Q, R>(name: string, call: Call<Q, R>, request: Q, timeoutMs: number, done: CallDone<R>, now?: boolean): void {
     const answered: CallDone<Buffer> = (failure, body) =>
       done(failure, body === null ? null : decode(call.response, body))

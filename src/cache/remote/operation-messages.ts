@@ -29,7 +29,9 @@ const HAS_TAGS = 16
 const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
 const HAS_MAX_STALE = 128
-/** Among the flags: a limit for the result follows. Without it, the result must be small. */
+/**
+ * A bit in the encoded flags: a size limit for the result follows. Default: `SMALL_RESULT_BYTES`.
+ */
 const HAS_ROOM = 0x8000
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
@@ -63,13 +65,15 @@ export function encodeRequest(
 export interface DecodedRequest {
   /** The result of `HybridClock.sentMs` at the sender. */
   readonly sentMs: number
-  /** See `ResponseWindow`. */
+  /**
+   * The primary's count of large result bytes that the sender last heard of. See `ResponseWindow`.
+   */
   readonly heardBytes: number
   readonly kind: CallKind
   readonly slot: number
-  /** After this time, the request must not be started. */
+  /** How long the sender waits for the response. The request must not be started any later. */
   readonly timeoutMs: number
-  /** They refer to the body. */
+  /** The keys and values of these operations point into the message, and are not copied. */
   readonly operations: readonly Operation[]
 }
 
@@ -83,7 +87,9 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   return { kind, slot, timeoutMs, operations, sentMs: reader.u48(), heardBytes: reader.u48() }
 }
 
-/** Other operations have no version, and their origin takes its place in messages. */
+/**
+ * Whether the condition compares a version. If not, messages carry `origin` in the version field.
+ */
 function namesVersion(condition: Condition): boolean {
   return (
     condition === Condition.IfVersion ||
@@ -93,7 +99,10 @@ function namesVersion(condition: Condition): boolean {
   )
 }
 
-/** Fields that belong to one code each share their place in messages. 0 is not sent. */
+/**
+ * Returns the one numeric argument that this kind of operation has. These arguments share a field
+ * in messages, which is omitted for 0.
+ */
 function argumentOf(operation: Operation): number {
   switch (operation.code) {
     case Op.Set:
@@ -117,8 +126,8 @@ function setArgument(operation: Operation, argument: number): void {
 }
 
 /**
- * The last bytes are the key, the length of the value, and the value. `maxStaleMs` is set only for
- * a read that is sent to a replica.
+ * Encodes an operation. The encoding ends with the key, the length of the value, and the value,
+ * which `Batch.add` relies on. `maxStaleMs` is set only for a read that is sent to a replica.
  */
 export function writeOperation(writer: ByteWriter, operation: Operation, maxStaleMs: number = 0): void {
   const {
@@ -162,7 +171,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
   if (hasRoom) writer.u32(operation.maxResultBytes)
   if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
   if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
-  // A larger offset is beyond the largest value anyway.
+  // Clamping is harmless: a SETRANGE offset of this size is beyond the largest value anyway.
   if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
   if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
   if ((present & HAS_FIRST_SENT) !== 0) writer.u48(operation.firstSentMs)
@@ -173,7 +182,8 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
 }
 
 /**
- * `writeOperation` for operations without optional fields, which most are. Checks the buffer once.
+ * The fast path of `writeOperation` for the usual operation without optional fields. It checks the
+ * capacity of the buffer only once.
  */
 function writePlain(writer: ByteWriter, operation: Operation): void {
   const { key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
@@ -193,7 +203,7 @@ function writePlain(writer: ByteWriter, operation: Operation): void {
   copyBytes(value, valueStart, valueEnd, buffer, at)
 }
 
-/** Returns the position after the length. */
+/** Writes a big-endian 32-bit length, and returns the position after it. */
 function putLength(buffer: Buffer, at: number, length: number): number {
   buffer[at] = length >>> 24
   buffer[at + 1] = length >>> 16
@@ -202,7 +212,7 @@ function putLength(buffer: Buffer, at: number, length: number): number {
   return at + 4
 }
 
-/** `operation` refers to the bytes of the reader afterwards. */
+/** Decodes into `operation`, whose key and value then point into the reader's buffer. */
 export function readOperation(reader: ByteReader, operation: Operation): Operation {
   // An unknown code is refused later, and an unknown condition is never met.
   operation.reset(reader.u8() as Op)
@@ -239,7 +249,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
     .setValue(reader.buffer, valueStart, valueStart + valueBytes)
 }
 
-/** Bits of an outcome. */
+/** The flags in the first byte of an encoded outcome. */
 export const EXISTED = 1
 export const WRITTEN = 2
 const HAS_ENTRY = 4
@@ -248,12 +258,12 @@ const HAS_USAGE = 16
 const HAS_COUNT = 32
 const HAS_TOKEN = 64
 const REQUIREMENT_MET = 128
-/** Stands for `null` in the numbers of a usage. */
+/** The encoding of a `Usage.frequency` of `null`. */
 const NOT_TRACKED = -1
 
 /**
- * After `ResponseStatus.Done` of an operation, and after each index in the response to a
- * transaction.
+ * Encodes an outcome. It follows `ResponseStatus.Done` in the response to an operation, and each
+ * index in the response to a transaction.
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, count, requirementMet, usage, token, writer: author } = outcome
@@ -279,7 +289,7 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   if (entry !== null) encodeEntry(writer, entry, true, false)
 }
 
-/** The entry refers to the bytes of the reader. */
+/** Decodes an outcome. Its entry points into the reader's buffer. */
 export function readOutcome(reader: ByteReader, into: Result = new Result()): Outcome {
   const bits = reader.u8()
   into.existed = (bits & EXISTED) !== 0
@@ -318,17 +328,19 @@ export const ResponseStatus = codes('ResponseStatus', {
   /** In a batch: a GET has found an entry, which follows in a short form. */
   Value: 1,
   /**
-   * Not executed: the receiver is not primary of the slot, or the plan is outdated. Its known terms
-   * may follow.
+   * Not executed: the receiver is not primary of the slot, or a fan-out used an outdated routing
+   * table. For an operation, the term that the receiver knows follows.
    */
   Refused: 2,
   /** Not executed: the code and message of an error follow. */
   Error: 3,
   /** In a batch: not executed, and must be sent as a single request. */
   RetrySingle: 4,
-  /** Not executed: the sender must make room for a result. Its u32 size follows. */
+  /** Not executed: the sender must first reserve memory for the result, whose u32 size follows. */
   NoRoom: 5,
-  /** Not executed: the response window is full. Its u48 count follows. */
+  /**
+   * Not executed: too many large results are in flight. The u48 count of `ResponseWindow` follows.
+   */
   WindowFull: 6,
 })
 
@@ -352,7 +364,7 @@ export const TIMING_BYTES = 12
 const MAX_PHASE_US = 0xffffffff
 
 /**
- * Ends the response to a single request with the phases at the primary.
+ * Appends to the response to a single request how long each phase took at the primary.
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate
  */
@@ -367,7 +379,7 @@ export function readTiming(reader: ByteReader, timing: Timing | null): void {
   if (reader.remaining >= TIMING_BYTES) timing?.addRemote(reader.u32() / 1000, reader.u32() / 1000, reader.u32() / 1000)
 }
 
-/** After `ResponseStatus.Error`. */
+/** Decodes the error that follows `ResponseStatus.Error`. */
 export function readError(reader: ByteReader): CacheError {
   return new CacheError(errorCode(reader.text()), reader.block().toString())
 }

@@ -1,7 +1,7 @@
 /**
  * Remote request: a request that the request router brings to the primary of its slot. The router
- * does not know its content. The request can be executed here, be encoded for another member, and
- * read the response.
+ * does not know its content. The request has methods to execute it here, to encode it for another
+ * member, and to read that member's response.
  */
 
 import { type ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -39,7 +39,7 @@ export type Respond = (response: Buffer) => void
 /** A request that can be executed here. */
 export interface Request {
   readonly slot: number
-  /** Memory of the request while it waits. */
+  /** The memory that the request holds while it waits, for the limit of the queue. */
   readonly bytes: number
   readonly timing: Timing | null
   /**
@@ -47,7 +47,7 @@ export interface Request {
    * latest after `confirmMs`.
    */
   execute(confirmMs: number): void
-  /** The request was not executed. */
+  /** Ends the request with an error instead of executing it. */
   fail(error: CacheError): void
 }
 
@@ -56,33 +56,34 @@ export interface RemoteRequest extends Request {
   /** The kind of the call to another member. */
   readonly kind: CallKind
   readonly writes: boolean
-  /** May be sent again if its response was lost. */
+  /** Whether the request may be sent again if its response was lost. */
   readonly isIdempotent: boolean
   readonly requester: Requester | null
   readonly room: ResponseRoom | null
-  /** It was refused for lack of room, so its deadline has begun anew. */
+  /** True once the request has had to wait for response memory, which restarts its deadline. */
   neededRoom?: boolean
-  /** Room was made for a result of this size. */
+  /** Called before a retry, when memory has been reserved for a result of this size. */
   madeRoom?(bytes: number): void
   /**
    * A write was sent and its response lost. Later errors must not claim that it was not executed.
    */
   possiblyApplied: boolean
   /**
-   * `sentMs` is the result of `HybridClock.sentMs`, and `heardBytes` that of the `ResponseWindow`.
-   * May return a view of the empty `writer`.
+   * Encodes the request. `patienceMs` is its remaining time. `sentMs` comes from
+   * `HybridClock.sentMs`, and `heardBytes` from `ResponseWindow`. May return a view of `writer`,
+   * which must be empty.
    */
   encode(patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter): Buffer
-  /** The response to the message with `sentMs` was lost. */
+  /** Called if the response to the message that was sent at `sentMs` is lost. */
   lostSince?(sentMs: number): void
   /**
-   * Another member has executed it. Reads the response after its first byte. Throws
-   * `MalformedError`.
+   * Called when another member has executed the request. Reads the response after its status byte.
+   * Throws `MalformedError`.
    */
   onResponse(reader: ByteReader): void
 }
 
-/** What all requests with operations on one slot have. The operations own their bytes. */
+/** Builds the fields that all requests with operations on one slot share. Does not copy `list`. */
 function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
   const [first] = list
   return {
@@ -102,7 +103,7 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
   }
 }
 
-/** One operation of a client of this member. */
+/** Builds the request for one operation of a client of this member. */
 export function operationRequest(
   operation: Operation,
   slot: number,
@@ -128,7 +129,7 @@ export function operationRequest(
   return request
 }
 
-/** A transaction of a client of this member. */
+/** Builds the request for a single-slot transaction of a client of this member. */
 export function transactionRequest(
   list: readonly Operation[],
   slot: number,
@@ -156,7 +157,9 @@ export function transactionRequest(
   return request
 }
 
-/** A request of another member. `respond` gets the response. */
+/**
+ * Builds the request for operations that another member has forwarded. `respond` sends the result.
+ */
 export function peerRequest(
   { kind, operations, slot, heardBytes }: DecodedRequest,
   executor: Executor,
@@ -234,10 +237,7 @@ export function possiblyApplied(code: Op, done: Done<Outcome>): Done<Outcome> {
   }
 }
 
-/**
- * The response to a repeated DELETE that found nothing: its own first attempt may have deleted the
- * key.
- */
+/** The error for a resent DELETE that found nothing: its first attempt may have deleted the key. */
 function gone(): CacheError {
   return new CacheError(
     'OUTCOME_UNKNOWN',
@@ -245,7 +245,9 @@ function gone(): CacheError {
   )
 }
 
-/** The response if a later attempt failed and an earlier one may have been executed. */
+/**
+ * Turns "not executed" into `OUTCOME_UNKNOWN`, because an earlier attempt may have been executed.
+ */
 function doubted(error: CacheError): CacheError {
   if (error.row.touched !== 'no') return error
   return new CacheError('OUTCOME_UNKNOWN', 'the response was lost: the write may have been executed', { cause: error })

@@ -3,12 +3,13 @@
  *
  * A request is executed here, sent to the primary, or queued while the slot has no primary that can
  * be reached. Queued requests are tried again when routes change, and at intervals, until
- * `forwardTimeoutMs` has passed. A refusal contains the known term, and the request may follow it.
- * After a broken connection, only idempotent requests are sent again. The queue is limited in
- * number and bytes. A request that was refused for lack of room waits for it, and begins anew.
+ * `forwardTimeoutMs` has passed. A member that refuses a request names the slot's term, and so
+ * perhaps the new primary. After a broken connection, only idempotent requests are sent again. The
+ * queue is limited in number and bytes. A request whose result needs more response memory waits for
+ * that, and starts again with a new deadline.
  *
  * Requests of other members for a slot that is being transferred to this member wait here. The old
- * primary names this member before it has read the transfer record.
+ * primary may redirect requests before this member has read the transfer record.
  */
 
 import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
@@ -43,23 +44,26 @@ import { SendWindows } from './send-window.ts'
 
 interface Pending {
   readonly request: Request
-  /** The same, unless it is a request of another member. That is executed here or refused. */
+  /**
+   * `request` again, if it may be forwarded. `null` for a request that another member has
+   * forwarded, which is executed here or refused.
+   */
   readonly remote: RemoteRequest | null
   readonly deadlineMs: number
-  /** The request had to wait. */
+  /** True once the request has been in the queue for a primary. */
   waited: boolean
-  /** The store has enough memory for it. */
+  /** True once `LargeWrites` has freed memory in the store for this request. */
   hasRoom: boolean
-  /** The request was sent, and the call failed. */
+  /** True if the request was sent before and that call failed. Used to count retries. */
   sent: boolean
 }
 
-/** The queue of one slot. */
+/** The requests that wait for the primary of one slot. */
 interface Waiting {
   readonly list: Pending[]
-  /** The earliest deadline. */
+  /** The earliest deadline of the requests in `list`, by `Clock.now`. */
   endMs: number
-  /** Whether it has requests of other members. */
+  /** Whether `list` has requests of other members, which can only be executed locally. */
   local: boolean
 }
 
@@ -70,13 +74,13 @@ export class RequestRouter {
   readonly #queued = new Map<number, Waiting>()
   readonly #replicaReads: ReplicaReads
   readonly #windows: SendWindows
-  /** By member. */
+  /** The flow control for large results, by the name of the other member. */
   readonly #responseWindows = new Map<string, ResponseWindow>()
   readonly #counters: Counters
   readonly #wakeSoon: () => void
   readonly #wakeLater: () => void
   #queuedBytes = 0
-  /** While the queue is processed: which members can be reached. */
+  /** Caches which members are reachable during one pass of `retryQueued`. Otherwise `null`. */
   #reached: Map<string, boolean> | null = null
   #closed = false
 
@@ -102,7 +106,7 @@ export class RequestRouter {
           this.#serve(from.name, decodeRequest(kind, kept(body)), respond)
           return
         }
-        // A large message that waits would become garbage that only a major collection frees.
+        // Copy a large message to a pooled buffer. If it waited, only a major GC would free it.
         const copy = buffers.take(body.length)
         this.#serve(from.name, decodeRequest(kind, copy.subarray(0, body.copy(copy))), (response) => {
           respond(response)
@@ -127,7 +131,10 @@ export class RequestRouter {
     return request
   }
 
-  /** Runs a request when there is room for a result of this size. The wait has no deadline. */
+  /**
+   * Waits, without a deadline, for response memory for a result of `bytes`. Then routes the
+   * request.
+   */
   runWithRoom(request: RemoteRequest, bytes: number): void {
     request.timing?.enter('queue')
     request.neededRoom = true
@@ -154,17 +161,19 @@ export class RequestRouter {
     this.#attempt(pendingOf(request, request, deadlineMs))
   }
 
-  /** A member has refused the request and named the term that it knows. */
+  /**
+   * Retries a request that a member has refused. `term` is the slot's term as that member knows it.
+   */
   refused(request: RemoteRequest, deadlineMs: number, term: Term | null): void {
     this.#refused(pendingOf(request, request, deadlineMs), term)
   }
 
-  /** The call to the member `name` has failed. */
+  /** Retries or fails a request after its call to the member `name` has failed. */
   failed(request: RemoteRequest, deadlineMs: number, failure: string, name: string): void {
     this.#failed(pendingOf(request, request, deadlineMs), request, failure, name)
   }
 
-  /** Routes may have changed. */
+  /** Retries all queued requests, and fails those whose deadline has passed. */
   retryQueued(): void {
     if (this.#counters.queued === 0 || this.#reached !== null) return
     this.#reached = new Map()
@@ -181,7 +190,8 @@ export class RequestRouter {
     const stays = route === null || (route !== 'here' && !waiting.local && !this.#reaches(route))
     if (stays && this.#context.clock.now() < waiting.endMs) return
     for (const pending of this.#dequeue(slot, waiting)) {
-      // Also ends requests after their deadline.
+      // If there is still no route, `#enqueue` queues the request again, or fails it after its
+      // deadline.
       if (stays) this.#enqueue(pending)
       else this.#attempt(pending)
     }
@@ -196,7 +206,7 @@ export class RequestRouter {
 
   close(): void {
     this.#closed = true
-    // A closed router fails them.
+    // `#enqueue` fails every request once the router is closed.
     for (const pending of [...this.#queued].flatMap(([slot, waiting]) => this.#dequeue(slot, waiting)))
       this.#enqueue(pending)
   }
@@ -239,7 +249,8 @@ export class RequestRouter {
   }
 
   #executeNow({ request, remote, deadlineMs, waited }: Pending): void {
-    // Queued transactions and scripts reserve nothing, and would all produce their results at once.
+    // Queued transactions and scripts have reserved no response memory. Check it again, or all
+    // would produce their results at once when their slot becomes available.
     if (waited && remote !== null && remote.kind !== CallKind.Operation && remote.room?.take(UNKNOWN_BYTES) === false) {
       this.runWithRoom(remote, UNKNOWN_BYTES)
       return
@@ -271,13 +282,14 @@ export class RequestRouter {
     const { heardBytes } = this.responseWindow(name)
     const message = request.encode(leftMs, sentMs, heardBytes, writer)
     this.#context.calls.call(name, request.kind, message, leftMs, (failure, body) => {
-      // During this call.
+      // These failures are reported synchronously, and mean that the request was never sent.
       if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
       if (failure === 'lost') request.lostSince?.(sentMs)
       if (left && request.writes) this.#replicaReads.written(request.slot)
       if (body !== null) this.#answered(pending, request, body, name, heardBytes)
       else this.#failed(pending, request, failure, name)
-      // Last, because a malformed response throws and is then reported as lost.
+      // Leave the window last: a malformed response throws above, and this callback is then called
+      // again with the failure `lost`.
       this.#windows.leave(name, request.bytes)
     })
     writer.recycle()
@@ -308,7 +320,8 @@ export class RequestRouter {
 
   #refused(pending: Pending, term: Term | null): void {
     if (term !== null) this.#context.ownership.adoptTerms(new Map([[term, SlotSet.of([pending.request.slot])]]))
-    // The route may have changed while the request was on its way, and then no event follows.
+    // Retry soon: the route may have changed while the request was in flight, and then no further
+    // event would wake it.
     if (term !== null && !pending.waited) this.#wakeSoon()
     this.#enqueue(pending)
   }
@@ -327,7 +340,8 @@ export class RequestRouter {
     } else if (response === ResponseStatus.WindowFull) {
       const sentBytes = reader.u48()
       this.responseWindow(name).heardBytes = sentBytes
-      // With the same count, the earlier results still wait for a replica or the disk.
+      // An unchanged count means that the earlier results still wait for a replica or the disk.
+      // Retry after a pause then, and otherwise as soon as there is response memory.
       if (sentBytes === heardBytes) this.#enqueue(pending)
       else this.runWithRoom(request, UNKNOWN_BYTES)
     } else {
@@ -366,8 +380,8 @@ export class RequestRouter {
   }
 
   /**
-   * A request of another member. It is executed if this member is primary, waits if this member may
-   * be about to become primary, and is refused otherwise.
+   * Handles operations that another member has forwarded. They are executed if this member is
+   * primary, wait if this member may be about to become primary, and are refused otherwise.
    */
   #serve(from: string, request: DecodedRequest, respond: (response: Buffer) => void): void {
     const { operations, slot, timeoutMs, sentMs } = request
@@ -388,7 +402,7 @@ export class RequestRouter {
    * request fails.
    */
   serve(request: Request, timeoutMs: number): void {
-    // The other member sends the request again if its client still waits.
+    // After a suspension, the request may be outdated. The sender repeats it if its client waits.
     if (this.#context.ownership.wasPaused) {
       request.fail(new CacheError('TRY_AGAIN', 'this member was paused'))
       return
@@ -397,7 +411,10 @@ export class RequestRouter {
     this.#attempt(pendingOf(request, null, deadlineMs))
   }
 
-  /** Responds to a request that was not executed here. */
+  /**
+   * Returns a function that tells another member why its request was not executed. Temporary errors
+   * are sent as a refusal with the slot's term, so that the sender retries.
+   */
   refusal(slot: number, respond: (response: Buffer) => void): (error: CacheError) => void {
     return (error) => {
       const writer = new ByteWriter(64)
@@ -408,7 +425,10 @@ export class RequestRouter {
   }
 }
 
-/** The body for a request that may wait. A small part must not keep its whole message alive. */
+/**
+ * Copies a body that is a small part of its buffer, so that a waiting request does not keep the
+ * whole buffer alive.
+ */
 function kept(body: Buffer): Buffer {
   return 2 * body.length > body.buffer.byteLength ? body : Buffer.from(body)
 }

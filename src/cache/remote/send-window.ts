@@ -1,22 +1,23 @@
 /**
- * Send window: limits the large requests that are on their way to one member.
+ * Send window: backpressure for the large requests that are in flight to one member.
  *
  * A request that was sent has several copies: in the queue of its stream, in gRPC, and at the
- * primary, where it may wait. One that waits here has only the copy that counts as client memory.
- * A long queue in a stream would also delay its keepalive pings until the connection is closed.
+ * primary, where it may wait. A request that waits for the window has only the copy that counts as
+ * client memory. A long queue in a stream would also delay its keepalive pings until the connection
+ * is closed.
  */
 import type { Clock } from '../../lib/clock.ts'
 import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import { SEND_WINDOW_BYTES } from '../options.ts'
 
 interface Window {
-  /** Size of the requests without a response. */
+  /** The total size of the large requests that were sent and have no response yet. */
   bytes: number
   readonly waiting: (() => void)[]
 }
 
 export class SendWindows {
-  /** By member, while it has a large request. */
+  /** The windows by member name. A window exists only while a large request is in flight. */
   readonly #windows = new Map<string, Window>()
   readonly #clock: Clock
 
@@ -25,8 +26,8 @@ export class SendWindows {
   }
 
   /**
-   * Returns true if a request may be sent now. `leave` must then follow its response or failure.
-   * Otherwise `retry` is called when an earlier request has left.
+   * Returns true if a request may be sent now. The caller must then call `leave` after the response
+   * or failure. Otherwise `retry` is called when an earlier request has finished.
    */
   enter(name: string, bytes: number, retry: () => void): boolean {
     if (bytes < MAKE_ROOM_BYTES) return true
@@ -38,7 +39,10 @@ export class SendWindows {
     return hasRoom
   }
 
-  /** Takes effect at the end of the turn, because a retry may leave within its own call. */
+  /**
+   * Frees a request's part of the window at the end of the turn. The delay avoids recursion,
+   * because a retried request may fail and call `leave` synchronously.
+   */
   leave(name: string, bytes: number): void {
     if (bytes >= MAKE_ROOM_BYTES) this.#clock.soon(() => this.#release(name, bytes))
   }

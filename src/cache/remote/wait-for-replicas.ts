@@ -1,5 +1,5 @@
 /**
- * Replica count: how many replicas have the writes of a connection, for the command WAIT.
+ * The command WAIT: counts the replicas that have the writes of a connection.
  *
  * The primary of each slot says for how long each replica has received all writes: its span. A
  * replica counts if its span reaches back to the first write. So a temporary replica counts for new
@@ -14,11 +14,11 @@ import { ASK_MS, QUEUE_RETRY_MS } from '../options.ts'
 import { WAIT } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 
-/** Limit for the time that another member may let this one wait for replicas. */
+/** Limit for the timeout of a `WAIT` call from another member. */
 const MAX_CONFIRM_MS = 3_600_000
 
 interface Wait {
-  /** When the first write began, in ms of the clock. */
+  /** When the connection's first unconfirmed write began, by `Clock.now`. */
   readonly sinceMs: number
   readonly wanted: number
   readonly deadlineMs: number
@@ -31,7 +31,10 @@ interface Question {
   readonly timeoutMs: number
 }
 
-/** `null` if the member is not the primary of all slots, or did not respond. */
+/**
+ * Gets, for each replica, how far back it has all writes, in ms. Gets `null` if the member is not
+ * the primary of all slots, or did not respond.
+ */
 type SpansDone = (spansMs: readonly number[] | null) => void
 
 export class WaitForReplicas {
@@ -43,7 +46,7 @@ export class WaitForReplicas {
     this.#context = context
     this.#calls = new MemberCalls(context.calls)
     this.#calls.handle(WAIT, ({ generation, ...question }, respond) => {
-      // A newer process than the caller knows may have lost the writes.
+      // Refuse if the primary has restarted without the caller's knowledge: the writes may be lost.
       if (question.slots.some((slot) => (ownership.term(slot)?.generation ?? 0) !== generation)) respond(null)
       else this.#spansHere({ ...question, timeoutMs: Math.min(question.timeoutMs, MAX_CONFIRM_MS) }, respond)
     })
@@ -60,7 +63,7 @@ export class WaitForReplicas {
       done(0)
       return
     }
-    // A slot that is locked here has no route, but its primary is known.
+    // `route` returns `null` for a slot that is locked on this member, so check `isPrimary` first.
     const byRoute = Map.groupBy(slots, (slot) => (ownership.isPrimary(slot) ? 'here' : ownership.route(slot)))
     gather(
       [...byRoute],
@@ -69,7 +72,9 @@ export class WaitForReplicas {
     )
   }
 
-  /** Asks one primary. If the number is too low and time is left, finds the primaries again. */
+  /**
+   * Asks one primary. If too few replicas have the writes and time is left, starts the count again.
+   */
   #countAt(route: string | null, slots: readonly number[], wait: Wait, done: (replicas: number) => void): void {
     const { clock, ownership } = this.#context
     const { sinceMs, wanted, deadlineMs } = wait
@@ -98,7 +103,7 @@ export class WaitForReplicas {
       return
     }
     ownership.replicaSpans(slots, wanted, ageMs, timeoutMs, (spansMs) => {
-      // The caller may not know of the last failover yet.
+      // Cut each span off at the last failover, which the caller may not know of yet.
       const failedOverMs = slots.reduce((ms, slot) => Math.max(ms, ownership.failedOverMs(slot)), -Infinity)
       done(spansMs?.map((spanMs) => Math.min(spanMs, clock.now() - failedOverMs)) ?? null)
     })

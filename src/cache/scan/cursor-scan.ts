@@ -7,9 +7,9 @@
  * has enough keys or has examined enough entries. Only a large slot (hash tags, or databases that
  * are not sharded) is divided into parts, with `scan-buffer.ts`. A page ends before such a slot.
  *
- * An export has the same cursors, and pages with the values of all databases. The owner of the
- * first slot reads each of its slots at one moment, so that changes of several keys in one slot are
- * exported completely or not at all.
+ * An export has the same cursors, and pages with the values of all databases. A page comes from the
+ * primary of its first slot. That member reads each slot without interruption, so that changes of
+ * several keys in one slot are exported completely or not at all.
  */
 
 import { Entry } from '../../model/entry.ts'
@@ -24,16 +24,19 @@ import { isOf, keysOf, ScanBuffer } from './scan-buffer.ts'
 
 /** Which entries are on a page, and how many. */
 interface Selection {
-  /** `null`: all databases, with values. Only slots that follow each other at this member. */
+  /**
+   * The database to scan. `null` for an export: all databases, with values, and only consecutive
+   * slots of this member.
+   */
   readonly database: number | null
-  /** The page ends with the slot in which it reaches this number. */
+  /** The page ends with the slot in which it reaches this number of entries. */
   readonly count: number
-  /** Larger slots are divided. */
+  /** A slot with more entries or bytes than this is split over several pages. */
   readonly wholeSlotEntries: number
   readonly wholeSlotBytes: number
 }
 
-/** The limits for a whole slot keep the pause of other requests at about 10 ms. */
+/** The selection for exports. Its limits for one slot keep other requests waiting about 10 ms. */
 const EXPORTED: Selection = { database: null, count: 1000, wholeSlotEntries: 10_000, wholeSlotBytes: 8 * 1024 * 1024 }
 
 interface Found {
@@ -44,7 +47,7 @@ interface Found {
 /** Calls `each` with entries of one slot, in any order. An entry is valid during the call. */
 type Candidates = (each: (position: number, entry: Entry) => void) => void
 
-/** One member's part: the keys of its slots below the cursor `end`. */
+/** One member's part of a page: the keys of its primary slots before the cursor `end`. */
 interface MemberPage {
   readonly found: readonly Found[]
   readonly end: number
@@ -71,7 +74,7 @@ export class CursorScan {
 
   /** Returns a page of about `count` keys of one database, without values. */
   page(cursor: number, count: number, database: number, done: Done<SlotPage>): void {
-    // Cursors that no member has returned are limited to 32 bits.
+    // A client can send any cursor. Clamp it, so that it fits into the 32 bits of the message.
     this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, responses) => {
       if (error !== null) {
         done(error, null)
@@ -105,7 +108,10 @@ export class CursorScan {
     )
   }
 
-  /** Immediate, except for pages of a large slot. `refused` if the member must be asked again. */
+  /**
+   * Builds this member's part of a page. Calls back synchronously, except within a large slot.
+   * `refused` means that this member must be asked again.
+   */
   #page(cursor: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
     const { database, count, wholeSlotBytes } = selection
     const { store, ownership } = this.#context
@@ -146,7 +152,10 @@ export class CursorScan {
     done({ found, end: Math.min(position, END) })
   }
 
-  /** The current entries of keys in the scan buffer. */
+  /**
+   * Builds a page from up to `parts` positions of a large slot. The keys come from the scan buffer,
+   * and their current entries from the store.
+   */
   #part(
     slot: number,
     from: number,
@@ -189,9 +198,9 @@ export class CursorScan {
 }
 
 /**
- * Returns the position up to `end` before which the candidates have at most `wholeSlotBytes`, and
- * their size. Keys of the same position stay together, and the first position always fits. No value
- * is read, so the cost does not depend on the size of the entries that are left for later pages.
+ * Finds how many candidates fit into `wholeSlotBytes`. Returns the position before which they fit,
+ * at most `end`, and their size. Keys of the same position stay together, and the first position
+ * always fits. No value is read, so entries that are left for later pages cost little.
  */
 function fitting(
   candidates: Candidates,

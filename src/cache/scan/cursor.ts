@@ -6,14 +6,16 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 
 /** Number of positions in one slot. */
 export const CURSORS_PER_SLOT = 4096
-/** The position after the last one. */
+/** The cursor after the last position of the last slot. */
 export const END = SLOT_COUNT * CURSORS_PER_SLOT
 
 export function slotOfCursor(position: number): number {
   return Math.floor(position / CURSORS_PER_SLOT)
 }
 
-/** The position of a key in its slot: the top bits of FNV-1a (Fowler, Noll, Vo). */
+/**
+ * The cursor position of a key: its slot, and the top bits of its FNV-1a hash (Fowler, Noll, Vo).
+ */
 export function cursorOf(slot: number, key: Buffer, start: number, end: number): number {
   let hash = 0x811c9dc5
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193)

@@ -2,9 +2,9 @@
  * Ordered scan: a scan over the whole cluster in byte order of keys.
  *
  * Every member returns its next keys above the last returned one, for the slots that it is primary
- * of. The page ends where the first of these parts ends, so that no key is missing. The keys of all
- * members are distributed alike, so hardly any are read twice. The last key is all that remains
- * between two pages. Keys are therefore returned exactly once, even if slots move.
+ * of. The page ends at the lowest key at which one of these parts ends, so that no key is missing.
+ * The keys of all members are distributed alike, so hardly any are read twice. The last key is the
+ * only state between two pages. Keys are therefore returned exactly once, even if slots move.
  */
 
 import { compareBytes } from '../../lib/bytes.ts'
@@ -17,8 +17,8 @@ import { SCAN } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 
 /**
- * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
- * for all.
+ * One member's part of a page: its next entries, and the last key that it examined. `scannedTo` is
+ * `null` if the member has no more keys.
  */
 interface PartialPage {
   readonly entries: readonly Entry[]
@@ -28,7 +28,9 @@ interface PartialPage {
 export class OrderedScan {
   readonly #context: Context
   readonly #fanOut: FanOut
-  /** The response is `null` while the member builds its index. */
+  /**
+   * Asks each member for its part of a page. A member responds `null` while it builds its index.
+   */
   readonly #question: Question<ScanQuery, PartialPage | null>
 
   constructor(context: Context, fanOut: FanOut) {
@@ -65,7 +67,9 @@ export class OrderedScan {
     return { next, close }
   }
 
-  /** Runs in a turn of its own, because a scan that finds little takes time. */
+  /**
+   * Builds this member's part in a later turn, because a scan that finds few keys can take long.
+   */
   #respond(query: ScanQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
     const { clock, hybrid, store } = this.#context
     clock.soon(() => {
@@ -94,7 +98,7 @@ export class OrderedScan {
   }
 }
 
-/** The entries up to the key that all members have reached, in order. */
+/** Merges the parts of the members in key order, up to the key that all members have reached. */
 function merge(parts: readonly PartialPage[]): PartialPage {
   const ends = parts.flatMap((part) => part.scannedTo ?? [])
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null

@@ -7,10 +7,10 @@
  * number of entries in each turn. A scan of n keys examines n * (1 + n / `BUFFERED_KEYS`) entries
  * instead of n for each page. Two scans at distant positions of one slot slow each other down.
  *
- * The buffer of a slot must not be older than the scan that uses it, or keys could be missing. A
- * scan in the middle of the slot has used this buffer or an older one for its last page. A scan at
- * the beginning gets a new buffer. The buffers are dropped when the set of slots of this member
- * changes, because the last page may have come from another member.
+ * The buffer of a slot must not be older than the scan that uses it, or keys could be missing. That
+ * holds for a scan in the middle of the slot, because its last page came from this buffer or an
+ * older one. A scan at the beginning gets a new buffer. The buffers are dropped when the set of
+ * slots of this member changes, because the last page may have come from another member.
  */
 
 import { coalesced } from '../../lib/clock.ts'
@@ -25,8 +25,8 @@ const IDLE_MS = 30_000
 /** Limit for pages that wait for a buffer. One buffer is built at a time. */
 const MAX_WAITING = 64
 /**
- * Number of entries to examine in one turn, and the part of the slot, which limits the number of
- * turns for large slots.
+ * Each turn examines `SCANNED_PER_TURN` entries of a slot, or more if the slot would otherwise take
+ * over `MAX_TURNS` turns.
  */
 export const SCANNED_PER_TURN = 2000
 const MAX_TURNS = 1000
@@ -48,12 +48,15 @@ interface Waiting {
 
 export class ScanBuffer {
   readonly #context: Context
-  /** By slot and database, oldest first. */
+  /** The buffers by slot and database, oldest first. */
   readonly #kept = new Map<string, BufferedRange>()
   /** The version of this member's primary slots when the buffers were built. */
   #primaryVersion: number | null = null
   readonly #waiting: Waiting[] = []
-  /** The slot that is being examined, or -1, and whether the result is only for one page. */
+  /**
+   * The slot whose buffer is being built, or `null`. If `#isOutdated`, that buffer serves only the
+   * page that asked for it, and is not kept.
+   */
   #looking: number | null = null
   #isOutdated = false
   readonly #sweepLater: () => void
@@ -67,9 +70,9 @@ export class ScanBuffer {
   }
 
   /**
-   * The keys of up to `parts` positions of one slot from `from` on, including expired keys, of one
-   * database or of all. Immediate, or after the slot was examined. `null` if the slots of this
-   * member have changed or too many pages wait.
+   * Passes `done` the keys of up to `parts` cursor positions, starting at `from`, including expired
+   * keys. Calls back synchronously if the keys are buffered, else after the slot was examined.
+   * Passes `null` if the slots of this member have changed or too many pages wait.
    */
   take(from: number, parts: number, database: number | null, done: TakenDone): void {
     this.#forgetOld()
@@ -84,7 +87,10 @@ export class ScanBuffer {
     }
   }
 
-  /** A page has ended in this slot without the buffer, so the scan may be newer than the buffer. */
+  /**
+   * Drops the buffers of a slot. Called when a scan has entered the slot without a buffer, because
+   * an older buffer could lack keys that this scan must return.
+   */
   invalidate(slot: number): void {
     for (const [id, { from }] of this.#kept) if (slotOfCursor(from) === slot) this.#kept.delete(id)
     if (this.#looking === slot) this.#isOutdated = true
@@ -104,7 +110,9 @@ export class ScanBuffer {
     if (next !== undefined) this.#look(next)
   }
 
-  /** Examines the slot, a part in each turn, for as many positions as the buffer can have. */
+  /**
+   * Builds a buffer: scans the whole slot over several turns, and keeps as many positions as fit.
+   */
   #look({ from, parts, database, done }: Waiting): void {
     const { primaryVersion } = this.#context.ownership
     const slot = slotOfCursor(from)
@@ -154,13 +162,15 @@ export class ScanBuffer {
   }
 }
 
-/** `null`: of any database that clients can select. */
+/** Whether a stored key is in `database`. `null` matches every database that clients can select. */
 export function isOf(key: Buffer, start: number, database: number | null): boolean {
   const own = databaseOf(key, start)
   return database === null ? own < DATABASES : own === database
 }
 
-/** At most so many keys of the slot are in the database, or in any. */
+/**
+ * An upper bound for the number of the slot's keys in `database`, or in all databases for `null`.
+ */
 export function keysOf(store: Context['store'], slot: number, database: number | null): number {
   return database === null ? store.slotEntries(slot) : store.slotLive(slot, database)
 }
@@ -170,7 +180,9 @@ class BufferedRange {
   readonly from: number
   to: number
   usedMs = 0
-  /** By position, counted from `from`: keys, as latin1. Strings cost less memory than buffers. */
+  /**
+   * The keys as latin1, indexed by position minus `from`. Strings cost less memory than buffers.
+   */
   readonly #keys: string[][]
   #count = 0
   #bytes = 0

@@ -13,10 +13,10 @@ export interface ClusterInfo {
   /** Changes whenever the result of `members` or `copies` may change. */
   readonly version: string
 
-  /** This member first. */
+  /** All known members, beginning with this member. */
   members(): readonly ClusterMember[]
 
-  /** O(1) until a member changes. */
+  /** Groups the other members by zone. The result is cached until a member changes. */
   zones(): Zones
 
   /**
@@ -28,7 +28,7 @@ export interface ClusterInfo {
   /** Whether this member's copy of the slot is in sync, or it is primary. */
   isInSync(slot: number): boolean
 
-  /** The slot was transferred away and its new owner has not confirmed yet. */
+  /** Whether this member has transferred the slot, and the new owner has not confirmed that yet. */
   isMigrating(slot: number): boolean
 
   replicas(): readonly ReplicaStats[]
@@ -43,7 +43,7 @@ export interface ClusterInfo {
   /** Removes a registered seed. Returns false if there was none. */
   removeSeed(address: string): boolean
 
-  /** This member leaves permanently. */
+  /** Makes this member leave the cluster permanently. */
   decommission(): void
 
   /** `Topology.forceFailover` for this member alone. */

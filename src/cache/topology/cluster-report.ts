@@ -6,7 +6,7 @@ import { formatAddress } from '../../lib/address.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, MemberStats } from './topology.ts'
 
-/** `figures` by name, without members that did not answer. */
+/** Builds the report. `figures` has the statistics of each member that answered, by name. */
 export function clusterReport(
   snapshot: ClusterSnapshot,
   figures: ReadonlyMap<string, MemberStats>,

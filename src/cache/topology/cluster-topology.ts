@@ -86,7 +86,7 @@ export class ClusterTopology implements Topology {
 
   ownerFor(slot: number): 'here' | string | null {
     if (this.#context.ownership.executes(slot)) return 'here'
-    // The new owner would send the client back until it has accepted the transfer.
+    // Do not redirect during a transfer: the new owner would send the client back until it accepts.
     if (this.#clusterInfo.isMigrating(slot)) return null
     const route = this.#context.ownership.route(slot)
     if (route === null || route === 'here') return route
@@ -135,7 +135,7 @@ export class ClusterTopology implements Topology {
   }
 
   forceFailover(): number {
-    // If the call fails, a member that has ended its wait takes the slots a little later.
+    // Failures are ignored: a member that got the call takes the slots a little later instead.
     for (const { name } of this.#clusterInfo.members().filter(isLive))
       if (name !== this.self) this.#calls.call(name, FORCE_FAILOVER, undefined, DECOMMISSION_MS, () => {})
     return this.#clusterInfo.forceFailover()
@@ -168,7 +168,7 @@ export class ClusterTopology implements Topology {
 
   #ranges(): SlotRange[] {
     const copiesOf = this.#clusterInfo.copies()
-    // A member that has started alone has minority terms until it meets another one.
+    // A single member has no quorum terms until it meets another one. That is not worth reporting.
     const hasOthers = this.#clusterInfo.members().length > 1
     const ranges: SlotRange[] = []
     let from = 0
@@ -209,7 +209,7 @@ export class ClusterTopology implements Topology {
       if (this.#clusterInfo.isInSync(slot)) completeSlots++
       if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
-      // Each digest would first remove the hidden entries of its slot, which blocks the member.
+      // Skip the digest while invalidated entries remain. It would remove them first, which blocks.
       if (this.#context.store.hasHiddenEntries) continue
       const digest = this.#context.store.slotDigest(slot)
       high = (high + (digest.high >>> 0)) % WORD

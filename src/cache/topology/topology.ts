@@ -19,17 +19,17 @@ export interface ClusterMember {
   readonly generation: number
   readonly incarnation: number
   readonly state: MemberState
-  /** The member transfers its slots and still answers. */
+  /** The member is stopping: it transfers its slots to others, and still answers requests. */
   readonly leaving: boolean
-  /** Empty if unknown. */
+  /** The availability zone of the member. Empty if unknown. */
   readonly zone: string
-  /** For clients and other members. An IPv6 address has no brackets. */
+  /** The host at which clients and other members reach it. An IPv6 address has no brackets. */
   readonly host: string
   readonly gossipAddress: string
   readonly peerAddress: string
-  /** 0 for a protocol that is not known to listen. */
+  /** The member's client ports. A port is 0 if the protocol is off or the port is not known. */
   readonly ports: ProtocolPorts
-  /** The version of its routing table. */
+  /** The version of the member's routing table. */
   readonly tableVersion: number
 }
 
@@ -46,9 +46,9 @@ export interface CopyInfo {
 /** Consecutive slots with the same owner and the same copies. */
 export interface SlotRange {
   readonly from: number
-  /** Inclusive. */
+  /** The last slot of the range, inclusive. */
   readonly to: number
-  /** `null` if no owner is known. */
+  /** The name of the primary of these slots. `null` if none is known. */
   readonly owner: string | null
   /** The owner took the slots while it saw at most half of the members. */
   readonly minorityTerm: boolean
@@ -57,19 +57,21 @@ export interface SlotRange {
 
 export interface ClusterSnapshot {
   readonly version: number
-  /** The requested member comes first. */
+  /** All known members, beginning with the member that made the snapshot. */
   readonly members: readonly ClusterMember[]
-  /** In ascending order, for all slots. At most 100 for each member while no slots move. */
+  /**
+   * Covers all slots in ascending order. At most 100 ranges for each member while no slots move.
+   */
   readonly ranges: readonly SlotRange[]
 }
 
 /** The replication from this member to one replica. */
 export interface ReplicaStats {
   readonly name: string
-  /** Time since the last acknowledgement while something waits for one, else 0. */
+  /** The time since the replica's last acknowledgement if writes are unacknowledged, else 0. */
   readonly lagMs: number
   readonly backlogBytes: number
-  /** Slots that are not in sync yet. */
+  /** The number of slots that are not in sync at this replica yet. */
   readonly incompleteSlots: number
 }
 
@@ -77,9 +79,9 @@ export interface ReplicaStats {
 export interface MemberStats {
   readonly ready: boolean
   readonly primarySlots: number
-  /** Including its primary slots. */
+  /** The number of slots that are in sync on the member, including its primary slots. */
   readonly completeSlots: number
-  /** Including replicas, without tombstones. */
+  /** The number of entries on the member, including replicated ones, without tombstones. */
   readonly entries: number
   readonly bytes: number
   readonly maxBytes: number
@@ -99,15 +101,15 @@ export interface MemberReport {
   readonly generation: number
   readonly incarnation: number
   readonly tableVersion: number
-  /** `null` for a protocol that is not known to listen. */
+  /** `host:port` for each protocol, or `null` if the protocol is off or its port is not known. */
   readonly addresses: Readonly<Record<'gossip' | 'peer' | 'http' | 'resp' | 'cluster' | 'text' | 'grpc', string | null>>
-  /** Number of slots that it serves. */
+  /** The number of slots that the member is primary of. */
   readonly slots: number
-  /** Slots that it took while it saw at most half of the members. */
+  /** The number of slots that the member took while it saw at most half of the members. */
   readonly weakSlots: number
-  /** First and last slot of each range that it serves, if requested. */
+  /** The first and last slot of each range that the member is primary of. Only set on request. */
   readonly ranges?: readonly (readonly [from: number, to: number])[]
-  /** `null` if the member did not answer within a second. */
+  /** The member's statistics. `null` if it did not answer within a second. */
   readonly figures: MemberStats | null
 }
 
@@ -126,11 +128,11 @@ export interface ClusterReport {
 export type JoinResult =
   /** The address is that of a known member. */
   | 'met'
-  /** The address is contacted from now on. */
+  /** The address was added to the seeds, and is contacted from now on. */
   | 'asked'
   /** The address is not of the form `host:port`. */
   | 'malformed'
-  /** The port is not the gossip port of this member, and both are not on one machine. */
+  /** The address is on another machine, and its port is not this member's gossip port. */
   | 'refused'
 
 export interface Topology {
@@ -165,7 +167,7 @@ export interface Topology {
    */
   keysHere(slot: number): number
 
-  /** Up to `count` of them in no order, without expired ones. */
+  /** Up to `count` keys of the slot on this member, in any order, without expired keys. */
   listKeysHere(slot: number, count: number): Buffer[]
 
   /** Asks all live members when and why a stored key was removed. Takes up to a second. */
@@ -192,8 +194,8 @@ export interface Topology {
   decommission(member: string, done: Done<string | null>): void
 
   /**
-   * Ends the wait of all live members for absent ones that may have the entries of slots without a
-   * primary. These entries are lost. Returns the number of such slots.
+   * Forces a failover of the slots that have no primary because they wait for an absent member. The
+   * entries that only the absent member has are lost. Returns the number of such slots.
    */
   forceFailover(): number
 }
