@@ -53,7 +53,9 @@ export interface ClientLoginParts {
   readonly clock: Clock
 }
 
-/** Called with `null` if the client may go on. After a failed login, up to 10 s late. */
+/**
+ * Called with `null` if the client may go on. After a failed login, the call is delayed up to 10 s.
+ */
 export type LoginDone = (error: CacheError | null) => void
 
 /** The permissions with which a request has begun. */
@@ -73,16 +75,16 @@ export class ClientLogin {
   readonly #client: LoggedClient
   readonly #isLocal: boolean
   readonly #certificateName: string
-  /** The version of the users by which `#grant` was found. */
+  /** The `AccessControl.version` for which `#grant` was computed. */
   #version: number | null = null
   /** The last accepted header, and the version of the users that accepted it. */
   #header: string | undefined
   #headerVersion: number | null = null
-  /** `null`: the client has not logged in. */
+  /** The name of the user who has logged in. `null` without a login. */
   #name: string | null = null
   #grant: Grant | null = null
 
-  /** `barrier` is for the late response to a failed login. */
+  /** `barrier` catches exceptions in the delayed response to a failed login. */
   constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket, barrier: FaultBarrier) {
     this.#barrier = barrier
     const { remoteAddress, remotePort, localAddress } = socket
@@ -92,7 +94,9 @@ export class ClientLogin {
     this.#certificateName = certificateName(socket)
   }
 
-  /** For a request that begins now. Throws `UNAUTHENTICATED` if a login is required. */
+  /**
+   * The permissions for a request that begins now. Throws `UNAUTHENTICATED` if a login is required.
+   */
   get grant(): Grant {
     const grant = this.#current()
     if (grant === null) throw this.#loginRequired()
@@ -162,13 +166,18 @@ export class ClientLogin {
     return null
   }
 
-  /** The user without a login: that of the client certificate, if there is one. */
+  /**
+   * The user of a client that has not logged in: the one in its certificate, or else the default.
+   */
   #anonymous(): User | null {
     const { access } = this.#parts
     return access.certified(this.#certificateName) ?? access.anonymous(this.#isLocal)
   }
 
-  /** Returns `null` if a login is required. The user may have been changed or removed. */
+  /**
+   * Returns the current permissions, updated if the users have changed. `null`: a login is
+   * required.
+   */
   #current(): Grant | null {
     if (this.#version !== this.#parts.access.version) this.#use(this.#userOf(this.#name))
     return this.#grant
@@ -197,7 +206,9 @@ export class ClientLogin {
       )
   }
 
-  /** In protected mode, no login is possible. */
+  /**
+   * The error for a client without a user. In protected mode, it says that no login is possible.
+   */
   #loginRequired(): CacheError {
     const { configured, whyLoginIsRequired } = this.#parts.access
     return new CacheError(configured ? 'UNAUTHENTICATED' : 'PERMISSION_DENIED', whyLoginIsRequired)
@@ -222,7 +233,10 @@ export class ClientLogin {
   }
 }
 
-/** `name` is `null` if the header has only a password. An unknown scheme is a wrong login. */
+/**
+ * Parses an `Authorization` header. `name` is `null` for a bearer token. An unknown scheme yields
+ * the default user with an empty password.
+ */
 function readHeader(header: string): { readonly name: string | null; readonly password: Buffer } {
   const [scheme = '', credentials = ''] = header.split(' ', 2)
   if (scheme.toLowerCase() === 'bearer') return { name: null, password: Buffer.from(credentials, 'latin1') }

@@ -28,17 +28,19 @@ import type { Logger } from '../../lib/logger.ts'
 import type { ClientGroup } from '../../observability/top/top-report.ts'
 import { Room, RoomQueue } from './room-queue.ts'
 
-/** A connection as the limits see it. */
+/** The interface through which `ClientMemory` measures, pauses and closes a connection. */
 export interface MemoryClient {
   /** Protocol and address, for the log: `resp 10.0.0.7:51234`. */
   readonly description: string
-  /** What the client calls itself. */
+  /** The name that the client has given itself, for example with `CLIENT SETNAME`. */
   readonly name?: string
-  /** Requests since the connection was opened. Top does not list connections without any. */
+  /**
+   * The number of requests since the connection was opened. `TOP` omits connections without any.
+   */
   readonly requests?: number
   /**
-   * Releases what the connection holds and closes it; `reason` is for the client, if the protocol
-   * can still tell it. Called within any `ClientAccount.update`.
+   * Frees the connection's buffers and closes it. `reason` is sent to the client if the protocol
+   * allows that. May be called during `ClientAccount.update` of any connection.
    */
   evict(reason: string): void
   /**
@@ -47,26 +49,26 @@ export interface MemoryClient {
    */
   measureOutput(): number
   /**
-   * Stops reading from the connection, or continues. Absent if the library that reads the
-   * connection cannot do it.
+   * Pauses or resumes reading from the connection. Absent if the library that reads the connection
+   * cannot pause.
    */
   holdInput?(held: boolean): void
 }
 
 export interface ClientMemoryLimits {
-  /** Limit for each connection. */
+  /** The memory limit of a single connection. */
   readonly connectionBytes: number
   /** The budget of all connections together. */
   readonly totalBytes: number
 }
 
 /**
- * Share of the limit for all above which growing connections are paused. Each of them may still
- * double its buffer once.
+ * When the input of all clients exceeds this fraction of the budget, connections whose input grows
+ * are paused. Each of them may still double its buffer once.
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
-/** A whole collection fits into a response of this size. */
+/** The limit for one response is never below this size, so that a whole collection always fits. */
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
 
@@ -78,19 +80,21 @@ export class ClientMemory {
   readonly #open = new Set<ClientAccount>()
   /** Accounts with a size above 0, in the order in which they began to use memory. */
   readonly #holding = new Set<ClientAccount>()
-  /** In the order in which they were paused. */
+  /** The paused connections, in the order in which they were paused. */
   readonly #paused = new Set<ClientAccount>()
-  /** When a connection last continued or the first one was paused, by `Clock.now`. */
+  /** When a connection was last resumed, or the first one was paused, by `Clock.now`. */
   #resumedMs = 0
   #watching: Timer | null = null
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
-  /** The part of the output that has had room. */
+  /** The part of `outputBytes` that the budget has admitted. It never causes a client eviction. */
   #grantedBytes = 0
-  /** Connections closed because of a limit. */
+  /** The number of connections that were closed because of a memory limit. */
   evictedTotal = 0
-  /** Gets the requests of a closed connection that `collect` has not returned. */
+  /**
+   * Called when a connection closes, with the request count that `collect` has not returned yet.
+   */
   onClose: (client: ClientGroup) => void = () => {}
 
   constructor(limits: ClientMemoryLimits, clock: Clock, logger: Logger) {
@@ -109,7 +113,7 @@ export class ClientMemory {
     return this.inputBytes + this.outputBytes + this.#stateBytes
   }
 
-  /** O(connections). */
+  /** Returns the connections that have unread output. O(connections). */
   withOutput(): ClientAccount[] {
     return [...this.#holding].filter(({ outputBytes }) => outputBytes > 0)
   }
@@ -125,7 +129,10 @@ export class ClientMemory {
     if (this.#open.delete(account) && account.newRequests > 0) this.onClose(account.collect())
   }
 
-  /** The open connections, each with its requests since the last call. O(connections). */
+  /**
+   * Returns the statistics of open connections, with their requests since the last call.
+   * Connections without new requests are included only if `withIdle` is set. O(connections).
+   */
   collect(withIdle: boolean): ClientGroup[] {
     const isListed = ({ newRequests, client }: ClientAccount): boolean =>
       (withIdle ? (client.requests ?? 0) : newRequests) > 0
@@ -151,7 +158,7 @@ export class ClientMemory {
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
-    // Input that grows can leave a waiting request only the overdraft.
+    // More input shrinks the free budget, which can qualify a waiting request for the overdraft.
     this.rooms.wake()
     if (inputDelta <= 0 && stateDelta <= 0 && outputDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
@@ -162,7 +169,10 @@ export class ClientMemory {
     if (inputDelta > 0 && this.inputBytes > totalBytes * PAUSE_SHARE) this.#pause(account)
   }
 
-  /** A response that has not asked for room has it all the same if it fits into the budget. */
+  /**
+   * Updates how much of a connection's unread responses the budget has admitted. A response counts
+   * as admitted if its request had reserved memory, or if it fits into the budget anyway.
+   */
   #responsesChanged(account: ClientAccount, deltaBytes: number): void {
     this.rooms.outputChanged(account, deltaBytes)
     const isGranted = deltaBytes > 0 && (account.rooms > 0 || this.rooms.freeBytes >= 0)
@@ -180,7 +190,9 @@ export class ClientMemory {
     this.#watch()
   }
 
-  /** Runs while a connection is paused. */
+  /**
+   * While connections are paused, resumes one of them whenever none was resumed for `MAX_WAIT_MS`.
+   */
   #watch(): void {
     this.#watching ??= this.#clock.after(this.#resumedMs + MAX_WAIT_MS - this.#clock.now(), () => {
       this.#watching = null
@@ -221,7 +233,10 @@ export class ClientMemory {
     client.evict(reason)
   }
 
-  /** Without the responses that have had room. The earliest one of several with the same size. */
+  /**
+   * Returns the connection that uses most memory, not counting admitted responses. Of equal ones,
+   * returns the one that has held memory longest.
+   */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
     let largestBytes = 0
@@ -236,29 +251,34 @@ export class ClientMemory {
   }
 }
 
-/** The memory of one connection. */
+/** The memory accounting of one connection. */
 export class ClientAccount {
   readonly client: MemoryClient
   readonly #memory: ClientMemory
-  /** Incomplete, waiting and current requests. */
+  /** The memory of requests that are incomplete, waiting or being executed. */
   inputBytes = 0
-  /** Responses and messages that the client has not read. */
+  /** The memory of responses and pushed messages that the client has not read. */
   outputBytes = 0
-  /** The part of `outputBytes` that the client has asked for. */
+  /** The part of `outputBytes` that is responses to requests, not pushed messages. */
   responseBytes = 0
-  /** The part of `responseBytes` that has had room. */
+  /**
+   * The part of `responseBytes` that the budget has admitted. It never causes a client eviction.
+   */
   grantedBytes = 0
-  /** The rooms that its requests have taken: their number and their size. */
+  /** The reservations that the connection's requests hold for responses: their number and size. */
   rooms = 0
   reservedBytes = 0
   isClosed = false
-  /** Subscriptions and watched keys. */
+  /** The memory of the connection's subscriptions and watched keys. */
   stateBytes = 0
-  /** The connection was paused before, so it is not paused again until its input is used up. */
+  /**
+   * True if the connection was paused and resumed. It is not paused again until its input is used
+   * up.
+   */
   admitted = false
   #collectedRequests = 0
 
-  /** Use `ClientMemory.open`. */
+  /** Do not call this constructor directly: use `ClientMemory.open`. */
   constructor(memory: ClientMemory, client: MemoryClient) {
     this.#memory = memory
     this.client = client
@@ -272,7 +292,7 @@ export class ClientAccount {
     return this.bytes - this.grantedBytes
   }
 
-  /** Whether some of the budget is free for a further request. */
+  /** Whether the budget has free memory, and no waiting request has a prior claim to it. */
   get hasRoom(): boolean {
     return this.#memory.rooms.isOpen
   }
@@ -285,7 +305,10 @@ export class ClientAccount {
     return (this.client.requests ?? 0) - this.#collectedRequests
   }
 
-  /** Returns the figures of this client for `ClientMemory.collect`. */
+  /**
+   * Returns this client's statistics for `ClientMemory.collect`, and restarts its count of
+   * requests.
+   */
   collect(): ClientGroup {
     const { description, name = '' } = this.client
     const [protocol = '', host = ''] = description.slice(0, description.lastIndexOf(':')).split(' ')

@@ -25,9 +25,9 @@ export interface ClientTlsOptions {
   readonly allowsPlain: boolean
   /** Whether clients may, or must, have a certificate of one of the CAs. */
   readonly clientCertificates: 'none' | 'optional' | 'require'
-  /** The protocol for clients that ask for one (ALPN): `h2` for gRPC. */
+  /** The protocol to offer in ALPN negotiation: `h2` for gRPC. */
   readonly protocol: 'h2' | 'http/1.1' | undefined
-  /** Further connections are closed, also before their handshake. */
+  /** Limit for open connections, including those without a handshake. Further ones are closed. */
   readonly maxConnections: number
 }
 
@@ -43,7 +43,7 @@ export class ClientTls {
   /** Clients that have begun a handshake, in the order of their arrival. */
   readonly #waiting: Socket[] = []
   #accept: Accept = () => {}
-  /** Open connections without TLS. */
+  /** The number of open connections without TLS. */
   plainConnections = 0
   plainConnectionsTotal = 0
 
@@ -59,15 +59,14 @@ export class ClientTls {
     })
     this.#server.on('secureConnection', (socket) => {
       const { authorizationError } = socket
-      // A client without a certificate is welcome if certificates are optional. One with a wrong
-      // certificate is not.
+      // If certificates are optional, a client may have none, but must not have an invalid one.
       if (clientCertificates === 'optional' && !socket.authorized && socket.getPeerX509Certificate() !== undefined) {
         logger.debug({ client: socket.remoteAddress, error: String(authorizationError) }, 'client certificate refused')
         socket.destroy()
         return
       }
-      // Only TCP can reset. TLS clients notice an aborted response, because `close_notify` is
-      // missing.
+      // A TLS socket cannot send a TCP reset, so it is destroyed instead. The client still notices
+      // an aborted response, because `close_notify` is missing.
       socket.resetAndDestroy = () => socket.destroy()
       this.#accept(socket)
     })
@@ -77,7 +76,7 @@ export class ClientTls {
     })
   }
 
-  /** Returns the function for accepted sockets, which passes connections to `accept`. */
+  /** Returns the handler for new TCP sockets. It calls `accept` after the TLS handshake, if any. */
   protect(accept: Accept): Accept {
     this.#accept = accept
     return (socket) => this.#identify(socket)
@@ -93,7 +92,7 @@ export class ClientTls {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Waits for the first byte. */
+  /** Waits for the first byte of a connection, which tells whether the client uses TLS. */
   #identify(socket: Socket): void {
     const { clock, allowsPlain, maxConnections } = this.#options
     if (this.#sockets.size >= maxConnections) {
@@ -104,7 +103,7 @@ export class ClientTls {
     socket.on('error', () => socket.destroy())
     const timer = clock.after(HANDSHAKE_MS, () => {
       socket.off('readable', begin)
-      // Clients with TLS speak first. Others may keep a connection for later.
+      // A TLS client sends at once, so this silent client is an idle one without TLS.
       if (allowsPlain) this.#acceptPlain(socket)
       else socket.destroy()
     })
@@ -149,7 +148,7 @@ export function certificateName(socket: Socket): string {
   return typeof name === 'string' ? name : ''
 }
 
-/** Returns the function for the accepted sockets of a port: `accept` itself if it has no TLS. */
+/** Returns the handler for the new sockets of a port. Without TLS, that is `accept` itself. */
 export function protectedBy(tls: ClientTls | undefined, accept: Accept): Accept {
   return tls === undefined ? accept : tls.protect(accept)
 }

@@ -2,13 +2,14 @@
  * Room queue: decides when a request may produce a large response (backpressure). The cache asks
  * before it executes anything, see `cache/response-room.ts`.
  *
- * A request gets room if its response fits into the budget of all clients, and no earlier request
- * waits for the budget. A response of unknown size fits if any of the budget is left.
+ * A request gets room, which is memory reserved for its response, if that response fits into the
+ * budget of all clients, and no earlier request waits for the budget. A response of unknown size
+ * fits if any of the budget is left.
  *
  * Some responses would not fit even if all clients read their output. One of these at a time is
  * produced above the budget, and so is one of unknown size. This overdraft ends when the client has
- * read that response. So every request gets its turn, provided that clients read. While a request
- * waits, other clients that do not read are therefore closed.
+ * read that response. So every request is served eventually, provided that clients read. While a
+ * request waits, other clients that do not read are therefore closed.
  */
 import { clientGone, type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
@@ -22,7 +23,7 @@ import { CacheError } from '../../model/errors.ts'
  */
 const MAX_STALLED_CHECKS = 5
 const CHECK_MS = 1000
-/** Less does not count as reading, because HTTP/2 also sends answers to pings. */
+/** A client must read this much to count as reading, because HTTP/2 also sends answers to pings. */
 const MIN_READ_BYTES = 16 * 1024
 
 /** The part of `ClientAccount` that the queue uses. */
@@ -54,27 +55,29 @@ interface Waiter {
 
 interface Overdraft {
   readonly account: Account
-  /** `null` once the response has been written. */
+  /**
+   * The reservation of the request that may exceed the budget. `null` once its response is written.
+   */
   room: Room | null
-  /** The part of the response that was written and not read. */
+  /** The bytes of that request's response that were written and that the client has not read. */
   unreadBytes: number
 }
 
 interface Stall {
-  /** `MemoryClient.measureOutput` when the client was last seen to read. */
+  /** The result of `MemoryClient.measureOutput` when the client was last seen to read. */
   readonly sentBytes: number
   readonly checks: number
 }
 
 export class RoomQueue {
-  /** Room for responses that are expected or incomplete. */
+  /** The memory reserved for responses that are not completely written yet. */
   reservedBytes = 0
   readonly #memory: Memory
-  /** In the order of arrival. */
+  /** The requests that wait for memory, in the order of arrival. */
   readonly #waiting = new Set<Waiter>()
-  /** A request waits for the budget, so later ones must not use it. */
+  /** True while a request waits for the budget. Later requests must not take memory before it. */
   #isBlocked = false
-  /** Memory was released, and the waiting requests have not had their turn yet. */
+  /** True if memory was released, and `#serve` has not offered it to the waiting requests yet. */
   #isDue = false
   #overdraft: Overdraft | null = null
   #stalls = new Map<Account, Stall>()
@@ -94,19 +97,24 @@ export class RoomQueue {
     return this.#waiting.size
   }
 
-  /** The unused part of the budget. It can be negative. */
+  /**
+   * The unused part of the budget, not counting the one response that may exceed it. Can be
+   * negative.
+   */
   get freeBytes(): number {
     const overdraft = this.#overdraft
     const aboveBytes = overdraft === null ? 0 : overdraft.unreadBytes + (overdraft.room?.bytes ?? 0)
     return this.#memory.limits.totalBytes - this.#memory.usedBytes - this.reservedBytes + aboveBytes
   }
 
-  /** Whether a new request finds some of the budget. */
+  /** Whether the budget has free memory, and no waiting request has a prior claim to it. */
   get isOpen(): boolean {
     return !this.#isBlocked && this.freeBytes > 0
   }
 
-  /** Whether a new request gets room now. It may get the overdraft. */
+  /**
+   * Whether a new request may reserve `bytes` now, within the budget or as the one that exceeds it.
+   */
   admits(room: Room, bytes: number): boolean {
     return this.#admits(room, bytes, this.#isBlocked, !this.#isDue)
   }
@@ -117,7 +125,7 @@ export class RoomQueue {
     this.#checkLater()
   }
 
-  /** Called when a waiting request may have become possible. */
+  /** Schedules another look at the waiting requests. Called when one of them may fit now. */
   wake(): void {
     if (this.#waiting.size === 0) return
     this.#isDue = true
@@ -128,7 +136,8 @@ export class RoomQueue {
   outputChanged(account: Account, deltaBytes: number): void {
     const overdraft = this.#overdraft
     if (overdraft === null && deltaBytes > this.#memory.limits.totalBytes) {
-      // Its size was unknown. As the overdraft, it leaves the budget to the other clients.
+      // This response alone exceeds the budget, and its size was not known in advance. Treat it as
+      // the overdraft, so that the budget stays available to other clients.
       this.#overdraft = { account, room: null, unreadBytes: deltaBytes }
       return
     }
@@ -137,7 +146,7 @@ export class RoomQueue {
     this.#settle(overdraft)
   }
 
-  /** Called when a request has given up all its room. */
+  /** Called when a request has released its whole reservation. */
   released(room: Room): void {
     const overdraft = this.#overdraft
     if (overdraft?.room !== room) return
@@ -145,7 +154,7 @@ export class RoomQueue {
     this.#settle(overdraft)
   }
 
-  /** Called when a connection has closed. Its requests may never release their rooms. */
+  /** Releases the reservations of a closed connection, because its requests may never do so. */
   closed(account: Account): void {
     this.reservedBytes -= account.reservedBytes
     account.reservedBytes = 0
@@ -168,12 +177,15 @@ export class RoomQueue {
     return true
   }
 
-  /** Whether later requests must leave the budget to this one. */
+  /** Whether this waiting request keeps later requests from taking memory before it. */
   #blocks({ room, bytes }: Waiter): boolean {
     return !room.isBehind && bytes !== UNKNOWN_BYTES && bytes < this.#memory.limits.totalBytes
   }
 
-  /** O(waiting requests). */
+  /**
+   * Admits the waiting requests that fit now, in order, and fails hopeless ones. O(waiting
+   * requests).
+   */
   #serve(): void {
     this.#isDue = false
     this.#turn.begin()
@@ -195,7 +207,10 @@ export class RoomQueue {
     this.#isBlocked = isBlocked
   }
 
-  /** O(connections). */
+  /**
+   * While requests wait for memory, closes the clients that do not read their output.
+   * O(connections).
+   */
   #closeStalled(): void {
     const earlier = this.#stalls
     this.#stalls = new Map()
@@ -206,7 +221,7 @@ export class RoomQueue {
       const sentBytes = account.client.measureOutput()
       if (account.outputBytes === 0 || (waiting.size === 1 && waiting.has(account))) continue
       const stall = earlier.get(account)
-      // Messages do not wait for room, so a subscriber can read and still fall behind.
+      // Pushed messages have no backpressure, so a subscriber can read and still fall behind.
       const lags = account.outputBytes - account.responseBytes > SMALL_RESULT_BYTES
       if (stall === undefined || (sentBytes - stall.sentBytes >= MIN_READ_BYTES && !lags))
         this.#stalls.set(account, { sentBytes, checks: 1 })
@@ -216,11 +231,16 @@ export class RoomQueue {
   }
 }
 
-/** The room of one request at a time. Its protocol server calls `release` after each response. */
+/**
+ * The memory reserved for the response to one request. The protocol server calls `release` after
+ * each response, and can then reuse the object.
+ */
 export class Room implements ResponseRoom {
   readonly account: Account
   bytes = 0
-  /** The request has got room, so its response must not be a reason to close the connection. */
+  /**
+   * True while the request holds a reservation. Its response then cannot get the client evicted.
+   */
   isTaken = false
   #isBehind = false
   #isOver = false
@@ -228,7 +248,7 @@ export class Room implements ResponseRoom {
   readonly #memory: Memory
   readonly #queue: RoomQueue
 
-  /** Use `ClientAccount.newRoom`. */
+  /** Do not call this constructor directly: use `ClientAccount.newRoom`. */
   constructor(memory: Memory, account: Account) {
     this.account = account
     this.#memory = memory
@@ -240,8 +260,8 @@ export class Room implements ResponseRoom {
   }
 
   /**
-   * The response can be sent only after that of an earlier request. It must not take what the
-   * earlier one may need: the overdraft, or a place in the queue.
+   * True if the response can be sent only after that of an earlier request. To avoid a deadlock,
+   * the request must then neither take the overdraft nor block the queue.
    */
   get isBehind(): boolean {
     return this.#isBehind
@@ -252,7 +272,7 @@ export class Room implements ResponseRoom {
     if (this.#waits > 0) this.#queue.wake()
   }
 
-  /** The request has ended, and its room is not used again. */
+  /** Releases the reservation for good, because the request has ended. A pending `wait` fails. */
   close(): void {
     this.#isOver = true
     this.release()
@@ -263,7 +283,9 @@ export class Room implements ResponseRoom {
     return this.#isOver || this.account.isClosed
   }
 
-  /** Why a wait would be in vain, or `null`. */
+  /**
+   * Returns an error if the client has left or the response would be over its limit, else `null`.
+   */
   refusalOf(bytes: number): CacheError | null {
     if (this.#isClosed) return clientGone()
     return this.#isOverLimit(bytes) ? overLimit(this.#memory.maxResponseBytes) : null

@@ -21,8 +21,8 @@ const READ_BYTES = 64 * 1024
 const RECORD_BYTES = 16 * 1024
 
 /**
- * The bytes are valid until the callback returns. `isFull`: the next read may follow in the same
- * event-loop turn.
+ * Receives the bytes of one read, which are valid until it returns. `isFull`: the read has filled
+ * the buffer, so another may follow in the same event-loop turn.
  */
 export type OnRead = (shared: Buffer, length: number, isFull: boolean) => void
 
@@ -34,7 +34,7 @@ export interface SocketReader {
   adopt(accepted: Socket, received: OnRead): Socket
 }
 
-/** Reads sockets with TLS, and those from which something was read already. */
+/** The fallback with `data` events, for TLS sockets and sockets that were already read from. */
 export const EVENT_READER: SocketReader = {
   adopt(accepted, received) {
     return accepted.on('data', (chunk: Buffer) => received(chunk, chunk.length, chunk.length >= RECORD_BYTES))
@@ -44,7 +44,9 @@ export const EVENT_READER: SocketReader = {
 export class SharedReadBuffer implements SocketReader {
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
 
-  /** `accepted` must not have been read from. */
+  /**
+   * Moves the handle of `accepted`, which must be unread, to a socket that uses the shared buffer.
+   */
   adopt(accepted: Socket, received: OnRead): Socket {
     const emptied = accepted as unknown as { _handle: BoundSocket | null }
     const handle = emptied._handle
@@ -64,9 +66,9 @@ export class SharedReadBuffer implements SocketReader {
 }
 
 /**
- * Passes `buffer[start, end)` to the kernel, as far as it has room now, and returns the start of
- * the rest. The caller writes the rest to the socket, which also reports errors. `socket.write`
- * needs a view and a native request for each call, even if the kernel accepts all bytes.
+ * Writes as much of `buffer[start, end)` as the kernel accepts now, and returns the start of the
+ * rest. The caller passes the rest to `socket.write`, which also reports errors. This is faster
+ * than `socket.write` alone, which allocates a view and a native request for each call.
  */
 export function writeAtOnce(socket: Socket, buffer: Buffer, start: number, end: number): number {
   const fd = (socket as unknown as { readonly _handle?: { readonly fd: number } | null })._handle?.fd ?? -1

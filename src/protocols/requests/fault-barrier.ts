@@ -3,7 +3,7 @@
  *
  * The cache and the clock call back into the code of requests. An exception must not pass through
  * them: the cache would lose the other results of a batch, or keep a slot locked. So the barrier
- * stands around each callback, and around each entry from a socket.
+ * wraps each callback, and each handler of a socket event.
  *
  * A failed assertion passes every barrier. The store and replication use assertions for their
  * invariants, and a member must not serve or replicate data that it cannot trust. So the code of a
@@ -13,7 +13,7 @@ import { AssertionError } from 'node:assert'
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
 import type { Clock } from '../../lib/clock.ts'
 
-/** Call this first wherever any exception is turned into an error response. */
+/** Rethrows a failed assertion. Call this first wherever an exception becomes an error response. */
 export function rethrowIfFatal(error: unknown): void {
   if (error instanceof AssertionError) throw error
 }
@@ -26,13 +26,15 @@ export class FaultBarrier {
     this.#end = end
   }
 
-  /** For a `catch` block. Hot paths use one, because `around` allocates. */
+  /**
+   * Ends the request with an exception. Hot paths call this in `catch`, because `around` allocates.
+   */
   fail(error: unknown): void {
     rethrowIfFatal(error)
     this.#end(error)
   }
 
-  /** Returns the callback with the barrier around it. */
+  /** Wraps a callback, so that an exception in it ends only the request. */
   around<Args extends unknown[]>(callback: (...args: Args) => void): (...args: Args) => void {
     return (...args) => {
       try {
@@ -43,7 +45,7 @@ export class FaultBarrier {
     }
   }
 
-  /** Returns the clock with the barrier around its callbacks. */
+  /** Wraps a clock, so that an exception in one of its callbacks ends only the request. */
   clock(clock: Clock): Clock {
     return {
       now: () => clock.now(),
@@ -54,12 +56,15 @@ export class FaultBarrier {
     }
   }
 
-  /** Returns the scan with the barrier around its callbacks. */
+  /** Wraps a scan, so that an exception in one of its callbacks ends only the request. */
   scan(scan: Scan): Scan {
     return { next: (done) => scan.next(this.around(done)), close: () => scan.close() }
   }
 
-  /** Returns the cache with the barrier around each argument that is a function. Allocates. */
+  /**
+   * Wraps a cache, so that an exception in any callback passed to it ends only the request.
+   * Allocates.
+   */
   cache(cache: Cache): Cache {
     const guard = (argument: unknown): unknown =>
       typeof argument === 'function' ? this.around(argument as () => void) : argument

@@ -93,7 +93,7 @@ export class JsonScanner {
     return -1
   }
 
-  /** Skips white space, and `byte` if it is next. Returns whether it was. */
+  /** Skips white space, and then `byte` if it is next. Returns whether `byte` was skipped. */
   take(byte: number): boolean {
     if (this.peek() !== byte) return false
     this.#at++
@@ -177,7 +177,7 @@ export class JsonScanner {
       this.#at++
       this.#digits()
     }
-    // `e` and `E` differ in one bit.
+    // Matches the exponent marker `e` or `E`, which differ only in bit 0x20.
     if (((bytes[this.#at] ?? 0) | 0x20) === 0x65) {
       this.#at++
       const sign = bytes[this.#at]
@@ -230,8 +230,8 @@ export class JsonScanner {
   }
 
   /**
-   * An escape sequence is never shorter than its character in UTF-8, so the result fits into the
-   * length of the source.
+   * Decodes the escape sequences of a string into a new buffer. The length of the source is enough,
+   * because an escape sequence is never shorter than its character in UTF-8.
    */
   #unescape(start: number, end: number): Buffer {
     const bytes = this.#bytes

@@ -1,4 +1,4 @@
-/** What clients are told about keys, besides their values. The console uses the same types. */
+/** The types of key listings and key explanations that clients get. The console uses them too. */
 import type { RemovalReason } from '../../model/removal-reason.ts'
 
 /** The types of Redis, and `json` for strings that were written as JSON. */
@@ -11,26 +11,30 @@ export interface ListedKey {
   readonly expiresInMs: number | null
 }
 
-/** A part of the keys with a prefix and a suffix. */
+/** One page of the keys that match a prefix and a suffix. */
 export interface KeyList {
   readonly keys: readonly ListedKey[]
-  /** Keys from the start of the list on, including those that are not shown. */
+  /**
+   * The number of matching keys from the start of this page on, including those that are not shown.
+   */
   readonly count: number
-  /** Whether `count` is complete. */
+  /** Whether all matching keys were counted. If false, `count` is a lower bound. */
   readonly isComplete: boolean
-  /** Start of the next list. `null` if all keys are shown. */
+  /** The cursor of the next page. `null` if all keys are shown. */
   readonly cursor: string | null
   /** Whether the user may change any of these keys. */
   readonly mayWrite: boolean
-  /** Keys in each database. Empty after a cursor, and unless the user may read all keys. */
+  /**
+   * The number of keys in each database. Set only on the first page, if the user may read all keys.
+   */
   readonly databases: readonly number[]
 }
 
 /** Why a key does not exist. */
 export interface Absence {
-  /** `null`: no member has removed the key after `ms`. */
+  /** Why the key was removed. `null` if no member has removed it since `ms`. */
   readonly reason: RemovalReason | null
-  /** In ms since 1970, to the second. */
+  /** When the key was removed, in ms since 1970, accurate to a second. */
   readonly ms: number
   /** The reason as a sentence, with advice. */
   readonly text: string
@@ -38,27 +42,27 @@ export interface Absence {
 
 export interface KeyExplanation {
   readonly slot: number
-  /** `null` while the slot has no primary. */
+  /** The name of the slot's primary. `null` while the slot has none. */
   readonly primary: string | null
   readonly replicas: readonly { readonly name: string; readonly inSync: boolean }[]
-  /** `null` if the key does not exist. */
+  /** Facts about the stored value. `null` if the key does not exist. */
   readonly value: {
     readonly type: ShownType
     readonly bytes: number
-    /** With the key and its part of the indexes. */
+    /** The memory of the whole entry: value, key and its share of the indexes. */
     readonly memoryBytes: number
     /** `null` if the key does not expire. */
     readonly expiresInMs: number | null
     /** When the value was written, in ms since 1970. */
     readonly writtenMs: number
-    /** The member that wrote it. */
+    /** The member that wrote the value. */
     readonly writer: string
-    /** As in the `ETag` of HTTP. */
+    /** The version of the value, in the format of the HTTP `ETag`. */
     readonly version: string
     readonly tags: readonly string[]
     /** Time since the last access. */
     readonly idleMs: number
   } | null
-  /** `null` if the key exists. */
+  /** Why the key does not exist. `null` if it exists. */
   readonly absence: Absence | null
 }

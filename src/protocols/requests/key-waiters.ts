@@ -3,15 +3,16 @@
  * is tried again when one of its keys changes, until it has a result or is ended.
  *
  * The requests for a key are tried in the order in which they came, one after the other, until one
- * of them finds nothing. So the first client is served first, among those of this member.
+ * of them finds nothing. So the clients of one member are served first come, first served.
  */
 import type { Cluster } from '../../cache/cache.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 
 /**
- * The result of an attempt. `done`: the request is over. `nothing`: there is nothing for any
- * request on its keys. `unfit`: there may be something for others.
+ * The result of trying a blocked request. `done`: the request has finished. `nothing`: its keys
+ * have nothing for any request. `unfit`: they have nothing for this request, but perhaps for
+ * others.
  */
 export type Attempt = 'done' | 'nothing' | 'unfit'
 
@@ -19,11 +20,12 @@ export interface WaitingRequest {
   readonly database: number
   readonly keys: readonly Buffer[]
   /**
-   * For a consumer of a stream. Its `nothing` holds only for the requests of this group. It gets a
-   * first attempt in any case, which registers it, and another one if the key is removed.
+   * The consumer group, if the request reads a stream. The result `nothing` then applies only to
+   * requests of the same group. Such a request is always tried once, which registers its consumer,
+   * and is tried again if the key is removed.
    */
   readonly group?: string | undefined
-  /** Must not reject. */
+  /** Tries to execute the request once. The promise must not reject. */
   readonly attempt: () => Promise<Attempt>
 }
 
@@ -38,14 +40,16 @@ interface Waiter {
 
 /** The waiters for one key. */
 interface Queue {
-  /** In the order of their arrival. */
+  /** The waiting requests, in the order of their arrival. */
   readonly waiters: Set<Waiter>
-  /** The waiters must be tried. */
+  /**
+   * True if the waiters must be tried again, because the key has changed or a waiter has arrived.
+   */
   isDue: boolean
   isServing: boolean
   /** The last attempt found nothing, and the key has not changed since. */
   isEmpty: boolean
-  /** The number of waiters with a group. */
+  /** The number of waiters that belong to a consumer group of a stream. */
   consumers: number
 }
 
@@ -56,7 +60,9 @@ export class KeyWaiters implements ChangeListener {
   readonly #queues = new Map<string, Queue>()
   #stopObserving: (() => void) | null = null
 
-  /** `mayHelp`: whether requests are tried again after such an event. */
+  /**
+   * `mayHelp` says whether an event on a key could unblock requests, which are then tried again.
+   */
   constructor(cluster: Pick<Cluster, 'observe'>, clock: Clock, mayHelp: (event: KeyEvent) => boolean) {
     this.#cluster = cluster
     this.#clock = clock
@@ -68,14 +74,15 @@ export class KeyWaiters implements ChangeListener {
     return this.#queues.size
   }
 
-  /** Those of them that a consumer waits for. O(keys). */
+  /** The number of keys that a stream consumer waits for. O(keys). */
   get keysWithGroups(): number {
     return [...this.#queues.values()].filter(({ consumers }) => consumers > 0).length
   }
 
   /**
-   * Tries the request until it is done. The returned function ends this. Its promise says whether
-   * an attempt that was in progress has succeeded.
+   * Tries the request after each change of its keys, until it is done. The returned function
+   * cancels the wait, and resolves to true if the request has succeeded anyway, in an attempt in
+   * progress.
    */
   wait(request: WaitingRequest): () => Promise<boolean> {
     const names = [...new Set(request.keys.map((key) => nameOf(key.toString('latin1'), request.database)))]
@@ -93,7 +100,7 @@ export class KeyWaiters implements ChangeListener {
       if (request.group !== undefined) queue.consumers++
       if (!queue.isEmpty || queue.consumers > 0) this.#notify(queue)
     }
-    // The request of a client that names no keys fails.
+    // A request without keys would never be tried. Try it once, so that it can report its error.
     if (names.length === 0) void this.#attempt(waiter)
     this.#stopObserving ??= this.#cluster.observe(this, () => this.reset())
     return async () => {
@@ -108,7 +115,7 @@ export class KeyWaiters implements ChangeListener {
     if (queue !== undefined && (mayHelp || queue.consumers > 0)) this.#notify(queue)
   }
 
-  /** Removed entries help no request. */
+  /** An invalidation only removes entries, so it cannot unblock a request. */
   invalidated(): void {}
 
   reset(): void {
@@ -124,7 +131,7 @@ export class KeyWaiters implements ChangeListener {
   async #serve(queue: Queue): Promise<void> {
     queue.isServing = true
     while (queue.isDue) {
-      // The change can be a part of a transaction.
+      // Wait for the end of the turn, because the change may be part of a running transaction.
       await new Promise<void>((resolve) => this.#clock.soon(resolve))
       queue.isDue = false
       const emptyGroups = new Set<string | undefined>()

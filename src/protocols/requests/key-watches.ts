@@ -1,6 +1,6 @@
 /**
  * Key watches: the changes of the keys with a prefix in database 0, for `GET /watch` and the gRPC
- * method `Watch`. There are no values and no history, so the first change of a watch is `reset`.
+ * method `Watch`. A watch reports no values and no past changes, so its first message is `reset`.
  *
  * A watch has one batch of changes on its way to the client, and collects the next one meanwhile.
  * If that batch grows beyond its limit, one `reset` replaces it. So a slow client costs a fixed
@@ -13,29 +13,31 @@ import { CacheError } from '../../model/errors.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 import { FaultBarrier } from './fault-barrier.ts'
 
-/** For each protocol server. Every change is compared with the prefix of every watch. */
+/**
+ * Limit for the watches of one protocol server. Each change is compared with every watch's prefix.
+ */
 const MAX_WATCHES = 1000
-/** Limit for a batch. A change counts its key and `CHANGE_BYTES`. */
+/** Limit for one batch of changes. Each change counts the length of its key plus `CHANGE_BYTES`. */
 const MAX_BATCH_BYTES = 256 * 1024
 const CHANGE_BYTES = 40
 /** After this time without a change, the client gets an empty batch. */
 const HEARTBEAT_MS = 500
 
 export interface Change {
-  /** `invalidate`: `key` is a prefix. `reset`: any key may have changed, and `key` is empty. */
+  /** What happened. For `invalidate`, `key` is a prefix. For `reset`, any key may have changed. */
   readonly cause: KeyEvent['cause'] | 'invalidate' | 'reset'
-  /** The bytes as latin1. */
+  /** The bytes of the key as latin1. Empty for `reset`. */
   readonly key: string
 }
 
 const RESET: Change = { cause: 'reset', key: '' }
 
 export interface WatchOutput {
-  /** Of the request. An exception also stops the watch. */
+  /** The fault barrier of the request. An exception that it catches also stops the watch. */
   readonly barrier: FaultBarrier
-  /** Calls `sent` when the connection has accepted the batch. */
+  /** Sends a batch of changes to the client. Calls `sent` when the connection has accepted it. */
   write(changes: readonly Change[], sent: () => void): void
-  /** The member ends the watch. The client should start a new one. */
+  /** Called when this member ends the watch. The client should start a new one. */
   end(reason: CacheError): void
 }
 
@@ -47,7 +49,7 @@ interface WatchParts {
 
 export class KeyWatches {
   readonly #parts: WatchParts
-  /** The function that stops each watch. */
+  /** The active watches: for each output, the function that stops its watch. */
   readonly #watches = new Map<WatchOutput, () => void>()
   #closed = false
 
@@ -57,8 +59,8 @@ export class KeyWatches {
   }
 
   /**
-   * Reports the keys that the user may read, from a later turn of the event loop on. Returns a
-   * function that stops the watch. Throws `CacheError`.
+   * Starts a watch for the keys with a prefix that the user may read. Reports begin in a later turn
+   * of the event loop. Returns a function that stops the watch. Throws `CacheError`.
    */
   start(prefix: Buffer, user: User, output: WatchOutput): () => void {
     const { access, cache, clock } = this.#parts
@@ -67,7 +69,7 @@ export class KeyWatches {
     if (this.#watches.size >= MAX_WATCHES)
       throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
     if (this.#closed) throw stopping()
-    // A gRPC client can send its request long after its login.
+    // The users may have changed since the login, because a gRPC client can send its request late.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
     const barrier = new FaultBarrier((error) => {
       stop()
@@ -121,7 +123,7 @@ class Watch implements ChangeListener {
 
   invalidated(prefix: string, database: number): void {
     if (database !== 0 || !(prefix.startsWith(this.#prefix) || this.#prefix.startsWith(prefix))) return
-    // The user may be allowed to read some keys with the prefix, but not to know the prefix.
+    // Send `reset` if the user may not see the prefix, because it may still read keys that have it.
     if (this.#mayRead(prefix)) this.#add({ cause: 'invalidate', key: prefix })
     else this.reset()
   }

@@ -3,8 +3,8 @@
  * (see `cache/stampede-leases.ts`). The others get the old value, or wait for the new one.
  *
  * A hit costs one ordinary read. The clients that wait for the same key share their attempts, so
- * the load on its primary does not grow with their number. An attempt follows each change of the
- * key. The end of a lease is no such change, so there is also one attempt in `RETRY_MS`.
+ * the load on its primary does not grow with their number. An attempt follows each write to the
+ * key. The end of a lease causes no event, so there is also an attempt every `RETRY_MS`.
  */
 
 import type { Cache } from '../../cache/cache.ts'
@@ -23,7 +23,7 @@ const RETRY_MS = 100
 
 export interface LeaseRequest {
   readonly database: number
-  /** Must stay unchanged. */
+  /** The key is not copied, so the caller must not change its bytes. */
   readonly key: Buffer
   /** How long the client may compute, from 1 to `MAX_LEASE_MS`. */
   readonly leaseMs: number
@@ -35,12 +35,12 @@ export interface LeaseRequest {
   readonly room?: ResponseRoom | null
 }
 
-/** All fields are `null` if another client still computes the value. */
+/** The result of a lease read. All fields are `null` if another client still computes the value. */
 export interface LeaseResult {
   readonly error: CacheError | null
-  /** Owns its bytes. Several clients may get the same object. */
+  /** A copy of the entry, if the key has a value. Several clients may get the same object. */
   readonly entry: Entry | null
-  /** Set if the client has the lease. */
+  /** The token of the lease, if this client has got it and should compute the value. */
   readonly token: Version | null
 }
 
@@ -76,13 +76,14 @@ export class LeaseReads {
     this.#changes = new KeyWaiters(cache.cluster, clock, ({ cause }) => cause === 'set')
   }
 
-  /** Calls `done` once, during this call or later. */
+  /** Reads a key, and asks for its lease if the value is missing or due. Calls `done` once. */
   read(request: LeaseRequest, done: LeaseDone): void {
     const { database, key, waitMs, refreshMs } = request
     this.#execute(database, new Operation().reset(Op.Get).setKey(key), request.room ?? null, ({ error, entry }) => {
       if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
         done({ error, entry, token: null })
-      // The old value is better than an error.
+      // The value is due for a refresh. If the lease request fails, return the old value, not the
+      // error.
       else if (entry !== null)
         this.#ask(request, (result) =>
           done(result.entry === null && result.token === null ? { ...NOTHING, entry } : result),
@@ -91,7 +92,7 @@ export class LeaseReads {
     })
   }
 
-  /** Ends all waits, also later ones, with `TRY_AGAIN`. */
+  /** Ends all current and future waits with `TRY_AGAIN`. */
   close(): void {
     this.#closed = true
     this.#retry?.cancel()
@@ -104,7 +105,10 @@ export class LeaseReads {
     this.#execute(request.database, operation, request.room ?? null, done)
   }
 
-  /** Other clients may wait for the same result, so an exception becomes an error for all. */
+  /**
+   * Executes an operation and copies its outcome. An exception becomes an error result, because
+   * other clients may wait for the same result.
+   */
   #execute(database: number, operation: Operation, room: ResponseRoom | null, done: LeaseDone): void {
     operation.setRoom(room)
     this.#cache.select(database).execute(operation, (error, outcome) => {
@@ -135,7 +139,7 @@ export class LeaseReads {
         this.#groups.delete(name)
         group.stop()
       }
-      // The waiters share one copy of the value, and each response is a further one.
+      // The waiters share one copy of the value, but each response needs memory for another copy.
       const bytes = result.entry?.bytes ?? 0
       if (request.room == null || bytes <= SMALL_RESULT_BYTES) done(result)
       else request.room.wait(bytes, (error) => done(error === null ? result : { ...NOTHING, error }))
@@ -151,10 +155,11 @@ export class LeaseReads {
     return { waiters, stop: this.#changes.wait({ database, keys: [key], attempt: () => this.#attempt(waiters) }) }
   }
 
-  /** Asks for the lease in the name of the first waiter. A value or an error is for all. */
+  /** Asks for the lease on behalf of the first waiter. A value or an error goes to all waiters. */
   async #attempt(waiters: ReadonlySet<Waiter>): Promise<Attempt> {
     for (const { request, finish } of waiters) if (request.requester.gone) finish(NOTHING)
-    // A client that comes during the attempt may have deleted the value that the attempt finds.
+    // Only the present waiters get the result. A client that arrives during the attempt may have
+    // deleted the value that the attempt finds.
     const [first, ...others] = waiters
     if (first === undefined) return 'nothing'
     const result = await new Promise<LeaseResult>((resolve) => this.#ask({ ...first.request, room: null }, resolve))

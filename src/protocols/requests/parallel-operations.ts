@@ -1,6 +1,6 @@
 /**
- * Parallel operations: how a request for several keys is executed. A long list is begun in slices,
- * between which other clients have their turn.
+ * Parallel operations: executes a request for several keys as concurrent operations. A long list is
+ * started in time slices, between which other clients are served.
  */
 import type { Cache } from '../../cache/cache.ts'
 import { type AckMode, Op, Operation, type Outcome, type Requester, returnsValue } from '../../cache/operation.ts'
@@ -9,19 +9,17 @@ import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { CacheError, Done } from '../../model/errors.ts'
 
-/**
- * Operations that may be in progress at a time, and that are begun in one turn of the event loop.
- */
+/** Limit for the operations in progress, and for those that are started in one event-loop turn. */
 const MAX_IN_PROGRESS = 500
 
-/** How much an error says of what was changed, from the least on. */
+/** Whether an error means that data was changed, ordered from the mildest case to the worst. */
 const TOUCHED = ['no', 'maybe', 'yes'] as const
 
 /**
- * Executes each operation by itself, wherever its key is; those on one slot in order. `done` is
- * called once, when all have finished: with the first of the errors that leave most changed, the
- * kind of operation that met it, and whether another of the operations has written something.
- * The results count together, so further operations wait for room when they are no longer small.
+ * Executes operations concurrently, each at its own primary. Operations on one slot keep their
+ * order. When all have finished, `done` gets the worst error (see `worstOf`), the code of the
+ * operation that caused it, and whether any operation has written. Once the results add up to more
+ * than `SMALL_RESULT_BYTES`, further operations wait for response memory.
  */
 export function executeInParallel(
   cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
@@ -38,7 +36,8 @@ export function executeInParallel(
   let resultBytes = 0
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
-    // A `UserCache` sets the room when it executes an operation.
+    // Read `room` here, not earlier, because `UserCache` sets it when it executes the first
+    // operation.
     const { room } = operations[0] as Operation
     if (room?.isWaiting === true && slots.size > 0) return false
     const slot = operation.slotIn(cache.database)
@@ -72,7 +71,7 @@ export function executeInParallel(
   beginEach(clock, operations.length, begin, () => done(failed, failedOperation, partly))
 }
 
-/** Deletes keys, each by itself. Returns the number of those that existed. */
+/** Deletes keys concurrently, not atomically. Returns the number of keys that existed. */
 export function deleteInParallel(
   cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
   clock: Clock,
@@ -96,8 +95,8 @@ export function deleteInParallel(
 }
 
 /**
- * Executes the writes of one command as one atomic unit, or with several members as one for each
- * slot. `done` is called as by `executeInParallel`.
+ * Executes the writes of one command. A single member executes them as one atomic unit, and a
+ * cluster as one atomic unit for each slot. `done` is called as by `executeInParallel`.
  */
 export function executeAsUnits(
   cache: Cache,
@@ -147,7 +146,7 @@ export function executeBySlot(
     if (own.length > 1) {
       cache.transact(own, (i, outcome) => each(indices[i] as number, outcome), finish)
     } else {
-      // Single operations travel together.
+      // A lone operation needs no transaction, and `execute` can forward it in a batch with others.
       cache.execute(own[0] as Operation, (error, outcome) => {
         if (outcome !== null) each(indices[0] as number, outcome)
         finish(error)
@@ -158,19 +157,22 @@ export function executeBySlot(
   beginEach(clock, groups.length, begin, () => done(errors))
 }
 
-/** The first of the errors that leave most changed. */
+/** Returns the first error that says data was changed, else may have been changed, else was not. */
 export function worstOf(errors: readonly (CacheError | null)[]): CacheError | null {
   return errors.reduce((worst, error) => (error !== null && worse(error, worst) ? error : worst), null)
 }
 
-/** The error that leaves more changed; the first of equal ones. */
+/**
+ * Whether `error` implies more strongly than `than` that data was changed. Any error beats `null`.
+ */
 function worse(error: CacheError, than: CacheError | null): boolean {
   return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)
 }
 
 /**
- * Calls `begin` for 0 to `count - 1`, as long as fewer than `MAX_IN_PROGRESS` are in progress. `begin`
- * returns false if it has to wait for an earlier one, and is called again for the same index.
+ * Calls `begin` for the indices 0 to `count - 1`, with at most `MAX_IN_PROGRESS` unfinished at a
+ * time. If `begin` returns false, it is called again for the same index when an earlier one has
+ * finished. Calls `done` when all have finished.
  */
 export function beginEach(
   clock: Clock,

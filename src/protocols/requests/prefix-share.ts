@@ -1,16 +1,19 @@
 /**
- * Prefix share: each invalidated prefix takes a place in a table of the whole cluster for at least
- * `MIN_RULE_MS`. A full table refuses the prefixes of all users, so a user who may write only some
- * keys gets a share of it. Each member grants an equal part of this share.
+ * Prefix share: a quota for prefix invalidations. Each invalidated prefix occupies a row in a
+ * cluster-wide table for at least `MIN_RULE_MS`, and a full table refuses the prefixes of all
+ * users. So a user who may write only some keys gets a quota, divided equally among the members.
  */
 import type { AccessControl, User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { CacheError } from '../../model/errors.ts'
 
-/** Prefixes of two periods can be in the table, so this is below half of `MAX_PREFIX_RULES`. */
+/**
+ * The quota for one period. The table can hold the prefixes of two periods, so this number is below
+ * half of `MAX_PREFIX_RULES`.
+ */
 const PREFIXES_PER_USER = 1000
 
-/** Throws `TRY_AGAIN` if the user has used up its share. */
+/** Counts a prefix against the user's quota. Throws `TRY_AGAIN` if the quota is used up. */
 export function takePrefixShare(
   access: AccessControl,
   user: User,

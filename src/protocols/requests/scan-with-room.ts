@@ -1,11 +1,14 @@
 /**
- * Scan with room: a scan whose pages wait for room. A page cannot be read twice, and any page may
- * end with the largest value, so that much is reserved until the page has arrived.
+ * Scan with room: a scan with backpressure, which reserves response memory before each page. A page
+ * cannot be read twice, and any page may end with a value of the maximum size. So that much is
+ * reserved until the page has arrived.
  */
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 
-/** `heldBytes` returns the size of what the caller has kept of earlier pages, and not sent. */
+/**
+ * Starts the scan. `heldBytes` returns how much of the earlier pages the caller has not sent yet.
+ */
 export function scanWithRoom(
   cache: Pick<Cache, 'scan' | 'limits'>,
   query: ScanQuery,

@@ -30,7 +30,7 @@ import type { KeyExplanation } from './key-facts.ts'
 import { takePrefixShare } from './prefix-share.ts'
 import { scanWithRoom } from './scan-with-room.ts'
 
-/** For the cache of a login. Its requests have barriers of their own. */
+/** The default barrier, which catches nothing. `forRequest` gives each request a real one. */
 const NO_BARRIER = new FaultBarrier((error) => {
   throw error
 })
@@ -39,7 +39,7 @@ export class UserCache {
   readonly user: User
   /** The first key that the request has used. Set only in a cache from `forRequest`. */
   firstKey: Buffer | null = null
-  /** For the response. Set only in a cache from `forRequest`. */
+  /** Reserves memory for the response. Set only in a cache from `forRequest`. */
   room: ResponseRoom | null = null
   #timing: Timing | null = null
   #barrier = NO_BARRIER
@@ -86,7 +86,7 @@ export class UserCache {
     return sizes.map(({ keys }) => keys)
   }
 
-  /** The barrier of the request, for its other callbacks. */
+  /** The fault barrier of the request, for callbacks that do not come from this cache. */
   get barrier(): FaultBarrier {
     return this.#barrier
   }
@@ -95,12 +95,14 @@ export class UserCache {
     return this.#cache.database
   }
 
-  /** When a write is acknowledged if the client names no mode. */
+  /** The default acknowledgement mode of writes, if the client specifies none. */
   get ack(): Cache['ack'] {
     return this.#cache.ack
   }
 
-  /** How old the data of a read may be if the client names no limit. */
+  /**
+   * The default for how stale a replica may be that answers a read, if the client specifies none.
+   */
   get maxStaleMs(): number {
     return this.#cache.maxStaleMs
   }
@@ -128,7 +130,7 @@ export class UserCache {
   checkLease(key: Buffer): void {
     this.#require('getlease')
     if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
-    // The request waits while another client has the lease.
+    // The request may wait for another client's lease, so it must not count as a slow request.
     if (this.#timing !== null) this.#timing.isBlocking = true
   }
 
@@ -155,7 +157,7 @@ export class UserCache {
     return executeListStart(this.#cache, keys, prepare, shown, maxStaleMs)
   }
 
-  /** Writes nothing if one of the keys is not allowed. */
+  /** Writes several keys. If the user may not write one of them, nothing is written. */
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
     const refused = requests.find(({ key }) => !this.user.mayWrite(key))
     if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
@@ -164,8 +166,8 @@ export class UserCache {
   }
 
   /**
-   * Values need the permission for `get`. Throws `PERMISSION_DENIED`. `heldBytes`: see
-   * `scanWithRoom`.
+   * Scans the keys that the user may read. A scan with values throws `PERMISSION_DENIED` unless the
+   * user may run `get`. For `heldBytes`, see `scanWithRoom`.
    */
   scan(query: ScanQuery, heldBytes: () => number = () => 0): Scan {
     if (query.values && !this.user.mayRun('get')) {
@@ -211,7 +213,10 @@ export class UserCache {
     return promised((done) => this.#cache.count(group, done))
   }
 
-  /** The user must be allowed to write all keys with the prefix. Any key can have a tag. */
+  /**
+   * Throws unless the user may write every key that the group could contain. For tags, that means
+   * all keys, because any key can have a tag.
+   */
   #checkGroup(group: KeyGroup): void {
     if (!('tags' in group)) {
       if (!this.user.mayWritePrefix(group)) throw this.#refuse(group, 0, group.length)
@@ -237,14 +242,16 @@ export class UserCache {
 const MAX_IDLE_DELIVERIES = 256
 const NOBODY: Done<Outcome> = () => {}
 
-/** Passes the outcome of one operation to its request. Reused, so that a request allocates none. */
+/** Passes the outcome of one operation to its request. Pooled, so that no closure is allocated. */
 class Delivery {
   static readonly #idle: Delivery[] = []
   #done = NOBODY
   #barrier = NO_BARRIER
   #showsValue = false
 
-  /** Returns the callback for the cache. `showsValue`: a collection is converted to JSON. */
+  /**
+   * Returns a callback for the cache that calls `done`. With `showsValue`, collections become JSON.
+   */
   static to(done: Done<Outcome>, barrier: FaultBarrier, showsValue: boolean): Done<Outcome> {
     const delivery = Delivery.#idle.pop() ?? new Delivery()
     delivery.#done = done
@@ -269,5 +276,5 @@ class Delivery {
   }
 }
 
-/** One object for all misses, because the stack trace of an error costs more than a request. */
+/** One error object for all misses, because creating a stack trace costs more than the request. */
 export const KEY_NOT_FOUND = new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')
