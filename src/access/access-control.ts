@@ -3,12 +3,13 @@
  *
  * Without configuration there is one user, `default`, who may do everything. Clients that connect
  * from another machine are refused in protected mode. Without protected mode, they cannot
- * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. They may set
- * the parameters that belong to applications. With configured users, exactly their rules apply.
+ * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. CONFIG SET of
+ * the parameters that applications need is still allowed. With configured users, exactly their
+ * rules apply.
  *
  * A protocol server asks for the user once for each connection and again when `version` has
- * changed. It then ends the requests in progress whose user has lost a permission (`User.covers`).
- * It also records logins and refusals in `log`.
+ * changed. The server then ends the requests in progress whose user has lost a permission
+ * (`User.covers`). The server also records logins and refusals in `log`.
  */
 import { isLoopback } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -27,14 +28,16 @@ const PROTECTED =
   '--acl-file), or let everybody in with --protected-mode=off'
 
 const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
-/** Administrative commands that only read. */
+/** ACL rules that allow the administrative commands which only read. */
 const READING =
   '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
 
-/** The command decides by its parameters whether `isRemote` users may run it. */
+/** Remote users may run CONFIG SET, which itself checks the parameters that they may change. */
 const CONFIG_SET = 'config|set'
 
-/** How long an invalidated prefix takes room at least: `MIN_RULE_MS`. */
+/**
+ * The period of the quota for prefix invalidations. Equals `MIN_RULE_MS`, the least life of a rule.
+ */
 const PREFIX_PERIOD_MS = 10_000
 
 export interface AccessControlOptions {
@@ -49,13 +52,15 @@ export interface AccessControlOptions {
 export class AccessControl {
   readonly commands: CommandIndex
   readonly log: AuditLog
-  /** The prefixes that users have invalidated, on all protocols. */
+  /** Counts the prefixes that each user has invalidated, over all protocols, to enforce a quota. */
   readonly prefixShares: UserShares
-  /** Until `replace` is called. */
+  /** The user `default` with all rights, who exists until `replace` sets configured users. */
   readonly #everybody: User
   /** The user of clients on other machines while no users are configured. May not administrate. */
   readonly #remoteUser: User
-  /** Compared with the passwords of unknown users, so that they take as long as others. */
+  /**
+   * A dummy user for logins with unknown names, so that timing does not reveal which users exist.
+   */
   readonly #nobody: User
   readonly #protectedMode: boolean
   #users: ReadonlyMap<string, User>
@@ -76,7 +81,7 @@ export class AccessControl {
     this.#users = new Map([[DEFAULT_USER, this.#everybody]])
   }
 
-  /** Rises with each change of the users. */
+  /** A counter that rises with each change of the users. */
   get version(): number {
     return this.#version
   }
@@ -91,7 +96,7 @@ export class AccessControl {
     return this.#protectedMode && !this.#configured
   }
 
-  /** For clients for which `anonymous` returns `null`. */
+  /** The error message for a client that has not logged in and may not stay anonymous. */
   get whyLoginIsRequired(): string {
     return this.isProtected ? PROTECTED : 'a login is required'
   }
@@ -125,8 +130,8 @@ export class AccessControl {
   }
 
   /**
-   * The user with the name in a verified client certificate, who needs no password. Returns `null`
-   * if there is none.
+   * Returns the user that a verified client certificate names, or `null` if there is no such user.
+   * No password is needed.
    */
   certified(name: string): User | null {
     return this.#configured ? this.user(name) : null
@@ -141,13 +146,13 @@ export class AccessControl {
     const hash = Buffer.from(sha256(password), 'hex')
     const user = this.user(name)
     if (!(user ?? this.#nobody).hasPassword(hash) || user === null) return null
-    // A password that nobody set proves nothing.
+    // Without configured users, any password matches, so the client gets only anonymous rights.
     return this.#configured ? user : this.anonymous(local)
   }
 
   /**
-   * The same for protocols in which a client may send only a password, as in `Authorization:
-   * Bearer`. Returns `null` if several users have the password. O(users).
+   * Logs in with a password alone, as in `Authorization: Bearer`. Returns `null` unless exactly one
+   * user has this password. O(users).
    */
   loginWithPassword(password: Buffer): User | null {
     const hash = Buffer.from(sha256(password), 'hex')
@@ -172,7 +177,7 @@ export class AccessControl {
     return user === this.#remoteUser
   }
 
-  /** Whether the command changes the member or removes all keys. The log has a line for each. */
+  /** Whether the command changes the member's state or flushes keys. Such commands are audited. */
   administrates(command: string): boolean {
     return !this.#remoteUser.mayRun(command) || command === CONFIG_SET || command.startsWith('flush')
   }

@@ -4,8 +4,8 @@
  * ignored.
  *
  * Some rules of Redis and Valkey have no effect, and cause a warning: those for commands that
- * Jackdaw does not have, selectors, and rules for first arguments (`+select|0`). Without them, a
- * user never has more rights. Rules that limit a user to some databases are errors.
+ * Jackdaw does not have, selectors, and rules for first arguments (`+select|0`). Ignoring these
+ * rules never gives a user more rights. Rules that limit a user to some databases are errors.
  *
  * https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
  */
@@ -35,7 +35,7 @@ export function parseUsers(
       throw new RangeError(`line ${index + 1}: ${(error as Error).message}`)
     }
   }
-  // A file that is just being written can be empty.
+  // Refuse a file without users: it may be empty only because it is being written.
   if (users.size === 0) throw new RangeError('there is no user')
   return [...users.values()]
 }
@@ -60,7 +60,7 @@ function parseUser(
   return new User(name, draft.rules(), commands)
 }
 
-/** A selector is one rule with several words in parentheses. */
+/** Joins the words of each ACL selector, which is one rule with several words in parentheses. */
 function withSelectorsJoined(words: readonly string[]): string[] {
   const rules: string[] = []
   for (const word of words) {
@@ -71,13 +71,13 @@ function withSelectorsJoined(words: readonly string[]): string[] {
   return rules
 }
 
-/** Names are sent to other members together with scripts. */
+/** User names are limited, because they are sent to other members with forwarded scripts. */
 const MAX_NAME_BYTES = 255
 const SHA256 = /^[0-9a-f]{64}$/
 const IGNORED: ReadonlySet<string> = new Set(['sanitize-payload', 'skip-sanitize-payload', 'clearselectors', 'alldbs'])
 const ALL_KEYS: KeyRule = { pattern: '*', access: READS | WRITES }
 
-/** The rules of one user so far. */
+/** A user under construction, to which the parser applies one rule after the other. */
 class Draft {
   /** Valid rules that have no effect. */
   readonly unsupported = new Set<string>()
@@ -107,7 +107,7 @@ class Draft {
     }
   }
 
-  /** Returns what is wrong with the rule, or `null`. */
+  /** Applies one ACL rule. Returns a description of what is wrong with it, or `null`. */
   apply(rule: string): string | null {
     const lower = rule.toLowerCase()
     if (IGNORED.has(lower)) return null
@@ -178,7 +178,7 @@ class Draft {
         this.unsupported.add('selectors')
         return null
     }
-    // The word may be a part of a password with a space.
+    // The message omits the rule, which may be part of a password that contains a space.
     return 'there is no such rule'
   }
 
@@ -213,7 +213,7 @@ class Draft {
     this.#commandRules = [allowed ? '+@all' : '-@all']
   }
 
-  /** `rule` is in lower case: `+get`, `-config|set`, `+@read`. */
+  /** Applies a rule for commands, given in lower case: `+get`, `-config|set`, `+@read`. */
   #setCommands(rule: string): string | null {
     const name = rule.slice(1)
     const chosen = name.startsWith('@') ? this.#index.categorized(name.slice(1)) : this.#index.named(name)
@@ -228,7 +228,7 @@ class Draft {
     return null
   }
 
-  /** `+select|0` allows a command with this first argument only. */
+  /** Whether the rule allows a command only with a given first argument, as `+select|0` does. */
   #allowsFirstArgument(rule: string): boolean {
     const [, command] = /^\+([^|]+)\|[^|]+$/.exec(rule) ?? []
     return command !== undefined && (this.#index.named(command) !== null || isUnsupportedName(command))

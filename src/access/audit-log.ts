@@ -5,9 +5,8 @@
  * password. `ACL LOG` also shows the refused key and the name of a failed login. Equal refusals
  * within a minute are one entry and one line, and so are logins of one user from one host.
  *
- * Failed logins are slowed down: after 10 of one address, responses to further ones are limited to
- * one a second. Successful logins never wait, because all clients behind a proxy have one
- * address.
+ * Failed logins are rate-limited: after 10 failures from one address, further ones get one response
+ * a second. Successful logins never wait, because all clients behind a proxy have one address.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -29,11 +28,11 @@ export interface Refusal {
   readonly reason: RefusalReason
   /** Where the command came from, as in Redis: `toplevel`, `multi` or `lua`. */
   readonly context: string
-  /** The command, key or channel. */
+  /** The command, key or channel that was refused. */
   readonly object: string
   readonly user: string
   readonly client: LoggedClient
-  /** By `Clock.wallMs`. */
+  /** When the first of these refusals occurred, in ms since 1970. */
   readonly createdAtMs: number
   updatedAtMs: number
   count: number
@@ -48,21 +47,21 @@ export interface AccessCounters {
 }
 
 const MAX_REFUSALS = 128
-/** Equal refusals, and equal log lines, within this time are one. */
+/** Equal refusals within this time share an entry of `ACL LOG`, and equal log lines are omitted. */
 const SAME_MS = 60_000
-/** Longer names and keys are cut. */
+/** User names and keys are truncated to this length in `ACL LOG`. */
 const MAX_SHOWN_CHARS = 128
 
 const FREE_FAILURES = 10
 const FAILURE_INTERVAL_MS = 1000
 const MAX_DELAY_MS = 10_000
-/** Limit for the hosts with failures, and for the log lines. */
+/** Limit for the size of each rate-limit table: hosts with failed logins, and recent log lines. */
 const MAX_TABLE_ENTRIES = 10_000
 
 export class AuditLog {
   readonly #clock: Clock
   readonly #logger: Logger
-  /** The newest one first. */
+  /** The entries of `ACL LOG`, the newest first. */
   #refusals: Refusal[] = []
   #lastId = 0
   readonly #counters: Record<ProtocolName, { succeeded: number; failed: number; denied: number; anonymous: number }> = {
@@ -71,9 +70,11 @@ export class AuditLog {
     text: { succeeded: 0, failed: 0, denied: 0, anonymous: 0 },
     grpc: { succeeded: 0, failed: 0, denied: 0, anonymous: 0 },
   }
-  /** By host: the time until which its failures use up the allowed rate. By `Clock.now`. */
+  /**
+   * A leaky bucket for failed logins, by host: the time by `Clock.now` at which it is empty again.
+   */
   readonly #failures = new Map<string, number>()
-  /** The time of the last log line of each kind. By `Clock.now`. */
+  /** When each distinct log line was last written, by `Clock.now`. */
   readonly #lines = new Map<string, number>()
 
   constructor(clock: Clock, logger: Logger) {
@@ -105,7 +106,7 @@ export class AuditLog {
       this.#logger.info({ audit: true, ...shown(client), user }, 'login')
   }
 
-  /** Returns the time in ms after which the client may get its response, at most 10 s. */
+  /** Records a failed login. Returns by how many ms to delay the response, at most 10 s. */
   loginFailed(client: LoggedClient, user: string): number {
     this.#counters[client.protocol].failed++
     this.#refuse(client, user, 'auth', 'AUTH', 'toplevel')
@@ -113,7 +114,7 @@ export class AuditLog {
     return this.#delay(hostOf(client))
   }
 
-  /** `object` is the command, key or channel that the user may not use. */
+  /** Records a refusal. `object` is the command, key or channel that the user may not use. */
   denied(
     client: LoggedClient,
     user: string,
@@ -133,7 +134,7 @@ export class AuditLog {
     this.#logger.info({ audit: true, ...shown(client), user, command }, 'administration')
   }
 
-  /** Whether there was no equal log line in the last minute. */
+  /** Returns true if no equal line was logged in the last minute, and then records this one. */
   #isNews(line: string): boolean {
     const nowMs = this.#clock.now()
     if (nowMs - (this.#lines.get(line) ?? Number.NEGATIVE_INFINITY) < SAME_MS) return false
@@ -183,12 +184,14 @@ export class AuditLog {
   }
 }
 
-/** A copy, because a slice would keep the whole text in memory. */
+/** Truncates a text and copies it, because in V8 a slice would keep the whole text in memory. */
 function shortened(text: string): string {
   return Buffer.from(text.slice(0, MAX_SHOWN_CHARS)).toString()
 }
 
-/** Keeps the entries that were set last. */
+/**
+ * Sets an entry in a table of limited size. If the table is full, drops the least recently set one.
+ */
 function remember(table: Map<string, number>, name: string, ms: number): void {
   table.delete(name)
   if (table.size >= MAX_TABLE_ENTRIES) table.delete(table.keys().next().value as string)
@@ -199,7 +202,7 @@ function hostOf({ address }: LoggedClient): string {
   return address.slice(0, address.lastIndexOf(':'))
 }
 
-/** Only these fields, because clients are objects of the protocol servers. */
+/** Copies only the fields to log, because `client` may be a larger object of a protocol server. */
 function shown({ protocol, address }: LoggedClient): LoggedClient {
   return { protocol, address }
 }

@@ -33,23 +33,23 @@ export const CATEGORIES = [
 export type Category = (typeof CATEGORIES)[number]
 
 export interface CommandPermission {
-  /** In lower case: `get`, `config|set`. */
+  /** The name of the command in lower case, such as `get` or `config|set`. */
   readonly name: string
   readonly categories: readonly Category[]
   /** Every client may run the command, also without a login: AUTH, HELLO, QUIT, RESET. */
   readonly free: boolean
-  /** The command whose permission this one needs. It has none of its own. */
+  /** For an alias: the command whose permission applies. An alias has no permission of its own. */
   readonly aliasOf?: string | undefined
 }
 
-/** Requests that only HTTP has: adding and removing members. */
+/** Permissions for adding and removing members, which are HTTP requests but no Redis commands. */
 const MEMBER_ADMINISTRATION: readonly CommandPermission[] = ['cluster|join', 'cluster|retire'].map((name) => ({
   name,
   categories: ['admin', 'dangerous', 'slow'],
   free: false,
 }))
 
-/** A set of commands: one bit for each number. */
+/** A set of commands as a bitmap, indexed by `CommandIndex.numberOf`. */
 export type CommandSet = Uint32Array
 
 export class CommandIndex {
@@ -60,7 +60,7 @@ export class CommandIndex {
   readonly #numbers: ReadonlyMap<string, number>
   readonly #byCategory: ReadonlyMap<string, CommandSet>
 
-  /** `commands` are those of Redis clients, with their subcommands. */
+  /** `commands` lists all Redis commands and subcommands that this member has. */
   constructor(commands: readonly CommandPermission[]) {
     this.#commands = [...commands.filter(({ aliasOf }) => aliasOf === undefined), ...MEMBER_ADMINISTRATION]
     const numbers = new Map(this.#commands.map(({ name }, number) => [name, number]))
@@ -72,7 +72,7 @@ export class CommandIndex {
     this.#byCategory = new Map(CATEGORIES.map((category) => [category, this.#inCategory(category)]))
   }
 
-  /** Returns -1 if there is no such command. */
+  /** Returns the index of a command's bit in a `CommandSet`, or -1 if there is no such command. */
   numberOf(name: string): number {
     return this.#numbers.get(name) ?? -1
   }
@@ -83,7 +83,9 @@ export class CommandIndex {
     return original === undefined ? null : this.#setOf((command) => isPartOf(command.name, original.name))
   }
 
-  /** As in Redis, a container includes its subcommands. `null` if there is no such category. */
+  /**
+   * The commands of an ACL category, with their subcommands. `null` if there is no such category.
+   */
   categorized(category: string): CommandSet | null {
     return this.#byCategory.get(category) ?? null
   }

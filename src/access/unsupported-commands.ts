@@ -1,7 +1,7 @@
 /**
- * Foreign names: the commands and categories of Redis 8 and Valkey 9 that Jackdaw does not have.
- * ACL files of these servers may contain them. All other unknown names are typing errors, which
- * must not pass: `+@all -flushal` would allow FLUSHALL.
+ * Unsupported commands: the commands and categories of Redis 8 and Valkey 9 that Jackdaw does not
+ * have. ACL files of these servers may contain them. All other unknown names are typing errors,
+ * which must not pass: `+@all -flushal` would allow FLUSHALL.
  */
 
 function words(text: string): string[] {
@@ -50,14 +50,16 @@ const NAMES: ReadonlySet<string> = new Set([
 /** Commands of modules have a dot, as in `json.get`. */
 const OF_MODULE = /^\w+\.[\w.|-]+$/
 
-/** `name` is in lower case. */
+/**
+ * Whether Redis or Valkey has this command or category, and Jackdaw does not. `name` is lower case.
+ */
 export function isUnsupportedName(name: string): boolean {
   return NAMES.has(name) || OF_MODULE.test(name)
 }
 
 /**
- * A sentence for the error of an unknown command, or `null` if Redis does not know it either.
- * `name` is in lower case: `geoadd`, `cluster|meet`.
+ * Returns a sentence that explains why a command is missing, or `null` if Redis does not have it
+ * either. `name` is in lower case, such as `geoadd` or `cluster|meet`.
  */
 export function whyUnsupported(name: string): string | null {
   if (!isUnsupportedName(name)) return null

@@ -1,13 +1,13 @@
 /**
- * User shares: limits how much of something each user takes in a period, so that one user cannot
- * use up what all share. Only this member is counted.
+ * User shares: a quota for each user and period, so that one user cannot use up a shared resource.
+ * The quota counts only the requests to this member.
  */
 import type { Clock } from '../lib/clock.ts'
 
 export class UserShares {
   readonly #clock: Clock
   readonly #periodMs: number
-  /** By user: the items of the present period. */
+  /** By user name: the items that the user has taken in the current period. */
   readonly #taken = new Map<string, Set<string | number>>()
   #untilMs = Number.NEGATIVE_INFINITY
 
@@ -16,7 +16,10 @@ export class UserShares {
     this.#periodMs = periodMs
   }
 
-  /** Returns false if the user already has `limit` items. Items with the same name count once. */
+  /**
+   * Counts one item against the user's quota. Returns false if the user already has `limit` other
+   * items. Items with the same name count once.
+   */
   take(user: string, limit: number, name?: string): boolean {
     const nowMs = this.#clock.now()
     if (nowMs >= this.#untilMs) {

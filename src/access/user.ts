@@ -9,28 +9,31 @@ import { type Bytes, startsWith } from '../lib/bytes.ts'
 import { matchesGlob } from '../lib/glob.ts'
 import type { CommandIndex, CommandSet } from './command-index.ts'
 
-/** How a command uses a key. 0: it only needs to know the key, as EXISTS does. */
+/**
+ * Bits for how a command uses a key. Neither is set if it only needs the key's name, as EXISTS
+ * does.
+ */
 export const READS = 1
 export const WRITES = 2
 
 export interface KeyRule {
   readonly pattern: string
-  /** `READS`, `WRITES` or both. */
+  /** The access that the pattern allows: `READS`, `WRITES` or both. */
   readonly access: number
 }
 
 export interface UserRules {
   readonly enabled: boolean
-  /** Any password is accepted. */
+  /** The ACL rule `nopass`: any password is accepted. */
   readonly withoutPassword: boolean
   /** SHA-256 of each password, in hexadecimal digits. */
   readonly passwords: readonly string[]
   readonly commands: CommandSet
   /** The rules that led to `commands`, for `ACL LIST`. */
   readonly commandRules: readonly string[]
-  /** `*` for all keys. */
+  /** The key patterns that the user may use. `*` stands for all keys. */
   readonly keys: readonly KeyRule[]
-  /** `*` for all channels. */
+  /** The channel patterns that the user may use. `*` stands for all channels. */
   readonly channels: readonly string[]
 }
 
@@ -58,13 +61,13 @@ export class User {
     this.writesAllKeys = this.#includesAllKeys(WRITES)
   }
 
-  /** `command` is in lower case: `get`, `config|set`. O(1). */
+  /** Whether the user may run a command, given in lower case: `get`, `config|set`. O(1). */
   mayRun(command: string): boolean {
     const number = this.#index.numberOf(command)
     return number >= 0 && (((this.rules.commands[number >>> 5] as number) >>> (number & 31)) & 1) === 1
   }
 
-  /** The key is `bytes[start, end)`, as for `mayWrite` and `mayUseKey`. O(patterns). */
+  /** Whether the user may read the key `bytes[start, end)`. O(patterns). */
   mayRead(bytes: Bytes, start: number = 0, end: number = bytes.length): boolean {
     return this.readsAllKeys || this.mayUseKey(READS, bytes, start, end)
   }
@@ -82,8 +85,8 @@ export class User {
   }
 
   /**
-   * `access` combines `READS` and `WRITES`. As in Redis, one pattern must allow both: `%R~a* %W~a*`
-   * does not allow INCR on `a1`.
+   * Whether the user may use a key as `access` says, a combination of `READS` and `WRITES`. As in
+   * Redis, one pattern must allow both: `%R~a* %W~a*` does not allow INCR on `a1`.
    */
   mayUseKey(access: number, bytes: Bytes, start: number = 0, end: number = bytes.length): boolean {
     const keys = this.#keys
@@ -98,14 +101,17 @@ export class User {
     return this.#channels.some((pattern) => pattern.matches(channel, 0, channel.length))
   }
 
-  /** For PSUBSCRIBE. As in Redis, the pattern must be one of the rules, or all channels allowed. */
+  /**
+   * Whether the user may PSUBSCRIBE to a pattern. As in Redis, the pattern must equal one of the
+   * user's rules, unless all channels are allowed.
+   */
   mayUsePattern(pattern: Bytes): boolean {
     return this.#channels.some((own) => own.matchesAll || own.equals(pattern))
   }
 
   /**
-   * Whether this user may do all that `earlier` may. False for some complex patterns that allow the
-   * same. Passwords do not count.
+   * Whether this user has every permission of `earlier`. The check is conservative: it can return
+   * false for equivalent complex patterns. Passwords are ignored.
    *
    * This is the rule for a change of the users: a request continues only if its user still covers
    * the user who began it. So a request never has to check its permissions again.
@@ -121,7 +127,7 @@ export class User {
     )
   }
 
-  /** `hash` is the SHA-256 of the password. The time does not depend on the bytes that differ. */
+  /** Whether `hash` is the SHA-256 of one of the user's passwords. Compares in constant time. */
   hasPassword(hash: Buffer): boolean {
     let found = this.rules.withoutPassword
     for (const password of this.#passwords) found = timingSafeEqual(password, hash) || found
@@ -136,7 +142,7 @@ export class User {
 class Pattern {
   readonly matchesAll: boolean
   readonly #bytes: Buffer
-  /** If the pattern is a prefix and `*`. */
+  /** The literal prefix, if the pattern has the form `prefix*`. Otherwise `null`. */
   readonly #prefix: Buffer | null
 
   constructor(text: string) {
@@ -151,7 +157,7 @@ class Pattern {
       : startsWith(bytes, start, end, this.#prefix)
   }
 
-  /** Whether all keys with the prefix match. False for some patterns that are more complex. */
+  /** Whether every key with this prefix matches. Always false unless the pattern is `prefix*`. */
   matchesAllWith(prefix: Bytes): boolean {
     return this.#prefix !== null && startsWith(prefix, 0, prefix.length, this.#prefix)
   }
