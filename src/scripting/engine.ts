@@ -1,10 +1,10 @@
 /**
  * ScriptEngine: runs Redis scripts in Lua 5.1.
  *
- * Each run has a Lua instance for itself. A script that is stopped, ends in a trap or grows too
- * large takes its instance with it, so no script harms the next one. Other instances are used
- * again, but only by the same user: their memory has earlier values, which a fault of Lua could
- * show.
+ * Each running script has a Lua instance for itself. If a script is stopped, ends in a trap or
+ * grows too large, its instance is discarded, so no script harms the next one. Other instances are
+ * reused, but only by the same user: their memory holds earlier values, which a bug in Lua could
+ * reveal.
  */
 import { readFile } from 'node:fs/promises'
 import { NO_BYTES } from '../lib/bytes.ts'
@@ -26,7 +26,7 @@ import {
 import type { Script } from './script.ts'
 import { type ScriptClient, SlicedScript } from './sliced-script.ts'
 
-/** Read at the start, so that the first script does not wait for the disk. */
+/** The Lua module is read at startup, so that the first script does not wait for the disk. */
 const LUA_WASM = await readFile(new URL('./lua/lua.wasm', import.meta.url))
 
 export interface ScriptEngineOptions {
@@ -35,7 +35,10 @@ export interface ScriptEngineOptions {
   readonly random: Random
   /** `REDIS_VERSION` in scripts, such as `7.2.4`. */
   readonly redisVersion: string
-  /** The memory limit of a script, within `MIN_MEMORY_BYTES` and `MAX_MEMORY_BYTES` (default). */
+  /**
+   * The memory limit of a script. Clamped between `MIN_MEMORY_BYTES` and `MAX_MEMORY_BYTES`
+   * (default).
+   */
   readonly memoryBytes?: number
   /** See `ScriptHost.log`. */
   readonly log: (level: number, message: string, user: string) => void
@@ -52,20 +55,22 @@ export class ScriptEngine {
   readonly #options: ScriptEngineOptions
   readonly #version: number
   readonly #maxBytes: number
-  /** The last one was used last. */
+  /** The instances that can be reused, the most recently used one last. */
   readonly #idle: LuaInstance[] = []
   #idleBytes = 0
-  /** The users of the scripts of `start` that are in progress, one item for each script. */
+  /** The user of each time-sliced script that is in progress (see `start`). */
   readonly #started: string[] = []
-  /** By how much the instances of these scripts have grown. */
+  /** By how many bytes the instances of the time-sliced scripts in progress have grown together. */
   #sharedBytes = 0
   /** The memory of the instances that were dropped since the last garbage collection. */
   #droppedBytes = 0
-  /** Scripts that begin when others end. */
+  /** Time-sliced scripts that wait to begin, because too many are in progress. */
   readonly #queue: { readonly user: string; readonly begin: () => void }[] = []
-  /** Loaded for the first script. */
+  /** The compiled WebAssembly module. `null` until the first script needs it. */
   #module: WebAssembly.Module | null = null
-  /** Of the script that `run` or `check` started last. */
+  /**
+   * The command callback, user and start time of the current synchronous script (`run`, `check`).
+   */
   #call: ScriptHost['call'] = () => NO_BYTES
   #user = ''
   #startedMs = 0
@@ -91,17 +96,17 @@ export class ScriptEngine {
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   }
 
-  /** The longest reply of a command that a script can take and return. */
+  /** The size of the largest command reply that a script has memory to receive and return. */
   get maxReplyBytes(): number {
     return Math.floor(this.#maxBytes / MEMORY_PER_REPLY_BYTE)
   }
 
-  /** The memory of the instances that are kept, and the growth of those in progress. */
+  /** The memory of the idle instances, plus the growth of the time-sliced scripts in progress. */
   get memoryBytes(): number {
     return this.#idleBytes + this.#sharedBytes
   }
 
-  /** A value for `ScriptInput.seed`. */
+  /** Returns a random seed for a script's `math.random`, see `ScriptInput.seed`. */
   newSeed(): number {
     return randomBelow(this.#options.random, 2 ** 32)
   }
@@ -122,8 +127,8 @@ export class ScriptEngine {
   }
 
   /**
-   * Runs a script and returns its reply in RESP. `call` executes a command, see `ScriptHost`.
-   * Errors of the script, its limits included, are replies.
+   * Runs a script synchronously and returns its reply in RESP. `call` executes a command, see
+   * `ScriptHost`. If the script fails or exceeds a limit, the result is an error reply.
    */
   run(
     input: ScriptInput,
@@ -161,8 +166,8 @@ export class ScriptEngine {
   }
 
   /**
-   * Runs a script in time slices. Its commands may reply later. If too many such scripts are in
-   * progress, it begins later.
+   * Runs a script in time slices, and resolves with its reply. Its commands may reply
+   * asynchronously. If too many such scripts are in progress, the script waits before it begins.
    */
   async start(input: ScriptInput, client: ScriptClient): Promise<Buffer> {
     const { user } = input
@@ -187,7 +192,7 @@ export class ScriptEngine {
       const [next] = at < 0 ? [] : this.#queue.splice(at, 1)
       if (next === undefined) return
       this.#started.push(next.user)
-      // Otherwise a long queue of short scripts would run in one turn.
+      // Begin in a later turn. Otherwise a long queue of short scripts would block the event loop.
       this.#options.clock.soon(next.begin)
     }
   }
@@ -281,7 +286,10 @@ function refusal(message: string | null): Buffer | null {
   return message === null ? null : errorReply(notCompiled(message))
 }
 
-/** A trap of WebAssembly stands for an overflow of the stack or the memory. */
+/**
+ * Returns the error reply for a script that was aborted. A WebAssembly trap is reported as an
+ * overflow of the stack or the memory. Rethrows any other exception.
+ */
 function whyEnded(error: unknown, { sha }: Script): string {
   if (error instanceof ScriptStopped) return `ERR ${error.message} script: ${sha}`
   if (error instanceof WebAssembly.RuntimeError || error instanceof RangeError)

@@ -10,10 +10,10 @@ import { hash } from 'node:crypto'
 import { INITIAL_BYTES } from './options.ts'
 import type { Script } from './script.ts'
 
-/** The types of RESP2 or RESP3. */
+/** The RESP version of a reply: RESP2 or RESP3. */
 export type Protocol = 2 | 3
 
-/** Ends a script. Its instance must not be used again. The message is for the client. */
+/** Thrown to stop a script. Its instance must not be reused. The message is sent to the client. */
 export class ScriptStopped extends Error {}
 
 export const TOO_LONG = 'The script ran for too long and was stopped. Its earlier writes were kept.'
@@ -27,24 +27,27 @@ export interface ScriptHost {
    * promise only if the script was started with `start`.
    */
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer | Promise<Buffer>
-  /** Called regularly. Whether the script should `pause`. Only a script of `start` can. */
+  /**
+   * Called regularly. Returns true if the script's time slice is over and it should call `pause`.
+   * Only a script that was begun with `start` can pause.
+   */
   isDue(): boolean
   pause(): Promise<void>
-  /** The memory of the instance has grown by `bytes`, which the script has not used yet. */
+  /** Called when the instance's memory has grown by `bytes`, before the script uses that memory. */
   grown(bytes: number): void
-  /** `redis.log`, with a level from 0 (debug) to 3 (warning). */
+  /** Implements `redis.log`. The level is from 0 (debug) to 3 (warning). */
   log(level: number, message: string): void
 }
 
 export interface ScriptInput {
   readonly script: Script
-  /** The name of the user who runs it. */
+  /** The name of the user who runs the script. */
   readonly user: string
   readonly keys: readonly Buffer[]
   readonly args: readonly Buffer[]
-  /** For the reply of the script. */
+  /** The RESP version in which the script's reply is encoded. */
   readonly protocol: Protocol
-  /** For `math.random`, 32 bits. Default: the sequence of the last script continues. */
+  /** A 32-bit seed for `math.random`. Without it, the sequence of the last script continues. */
   readonly seed?: number
 }
 
@@ -60,17 +63,17 @@ interface Exports {
 }
 
 interface Compiled {
-  /** In the module. */
+  /** The number by which the WebAssembly module refers to the compiled script. */
   readonly number: number
   readonly bytes: number
-  /** Since the script was last considered for removal. */
+  /** Whether the script was used since eviction last looked at it (the second-chance bit). */
   used: boolean
 }
 
 const PAGE_BYTES = 65_536
-/** The source of scripts that an instance keeps compiled. */
+/** Limit for the scripts that one instance keeps compiled, measured by the size of their source. */
 const MAX_COMPILED_BYTES = 1024 * 1024
-/** The memory of a compiled script in addition to a multiple of its source. */
+/** The fixed size that each compiled script counts in addition to its source. */
 const SCRIPT_OVERHEAD_BYTES = 1024
 const LENGTH_BYTES = 4
 const SHA_LENGTH = 40
@@ -81,18 +84,21 @@ export class LuaInstance {
   memoryBytes = INITIAL_BYTES
   readonly #memory: WebAssembly.Memory
   readonly #exports: Exports
-  /** By SHA-1. */
+  /** The compiled scripts by their SHA-1, oldest first. */
   readonly #compiled = new Map<string, Compiled>()
   #compiledBytes = 0
-  /** The memory of the module. It moves when it grows. */
+  /** A view of the module's memory. It is replaced whenever the memory grows. */
   #heap: Buffer
-  /** `null` while the instance is created. */
+  /** The host of the current script. `null` until the first script is compiled. */
   #host: ScriptHost | null = null
-  /** Only the stack of `start` can be suspended, and only without a call of JavaScript on it. */
+  /**
+   * True while the script may be suspended: it was begun with `start`, and no JavaScript frame lies
+   * between that call and the running WebAssembly code.
+   */
   #canPause = false
   #pending: Promise<Buffer> | null = null
 
-  /** `redisVersion` has one byte for each part. `seed` has 32 bits. */
+  /** `redisVersion` packs major, minor and patch into one byte each. `seed` has 32 bits. */
   constructor(module: WebAssembly.Module, user: string, redisVersion: number, seed: number, maxBytes: number) {
     this.user = user
     this.#memory = new WebAssembly.Memory({
@@ -110,14 +116,15 @@ export class LuaInstance {
           this.#host?.grown(this.memoryBytes - before)
         },
       },
-      // The C library refers to files that it never opens.
+      // The C library imports file functions that it never needs, so these stubs just fail.
       wasi_snapshot_preview1: { fd_write: noFile, fd_close: noFile, fd_seek: noFile },
       host: {
         call: (at: number, length: number, protocol: Protocol) => this.#call(at, length, protocol),
         wait: new WebAssembly.Suspending(() => this.#wait()),
         check: () => this.#host?.isDue() === true && this.#canPause,
         pause: new WebAssembly.Suspending(() => (this.#host as ScriptHost).pause()),
-        // The meter does not see the time of these two.
+        // `sha1` and `log` check the time limit, because the step counter sees only WebAssembly
+        // code.
         sha1: (at: number, length: number, digest: number) => {
           this.#host?.isDue()
           this.#heap.write(hash('sha1', this.#heap.subarray(at, at + length), 'hex'), digest, 'latin1')
@@ -134,7 +141,7 @@ export class LuaInstance {
   }
 
   /**
-   * Compiles a script, unless that has happened. Returns the message of Lua if it cannot be
+   * Compiles a script, unless it is cached. Returns Lua's error message if the script cannot be
    * compiled, else `null`.
    */
   compile({ sha, source }: Script, host: ScriptHost): string | null {
@@ -144,14 +151,14 @@ export class LuaInstance {
       known.used = true
       return null
     }
-    // The heap moves if it grows.
+    // Reserve first and read `#heap` afterwards, because growing the memory replaces that view.
     const at = this.#reserve(source.length)
     source.copy(this.#heap, at)
     const number = this.#exports.compile(source.length)
     if (number < 0) return this.#output(-number).toString()
     const bytes = source.length + SCRIPT_OVERHEAD_BYTES
     this.#compiledBytes += bytes
-    // The second-chance algorithm.
+    // Evict compiled scripts that exceed the limit, with the second-chance algorithm.
     for (const [name, oldest] of this.#compiled) {
       if (this.#compiledBytes <= MAX_COMPILED_BYTES) break
       this.#compiled.delete(name)
@@ -174,7 +181,7 @@ export class LuaInstance {
     return this.#output(this.#exports.run(this.#pass(input), keys.length, args.length, protocol))
   }
 
-  /** Runs a compiled script whose host may reply later. */
+  /** Runs a compiled script that can be suspended, so its host may reply asynchronously. */
   async start(input: ScriptInput, host: ScriptHost): Promise<Buffer> {
     this.#host = host
     const { keys, args, protocol } = input

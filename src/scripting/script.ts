@@ -15,12 +15,14 @@ const FLAGS = [
 export type ScriptFlag = (typeof FLAGS)[number]
 
 export interface Script {
-  /** In hexadecimal digits, lower case. */
+  /** The SHA-1 of `body` in lower-case hexadecimal digits. */
   readonly sha: string
   readonly body: Buffer
-  /** For Lua: `body` without the text of the first line if it has flags. */
+  /** The code that Lua compiles: `body` without the text of its shebang line, if it has one. */
   readonly source: Buffer
-  /** `null` for a script without such a line, which may do everything. */
+  /**
+   * The flags of the shebang line. `null` for a script without that line, which may do everything.
+   */
   readonly flags: ReadonlySet<ScriptFlag> | null
   /** The source has the name of SCAN or KEYS as a string, so it may visit all keys. */
   readonly listsKeys: boolean
@@ -28,7 +30,7 @@ export interface Script {
 
 const NEWLINE = 0x0a
 
-/** Reads the first line. Throws an error with the text of Redis if it is malformed. */
+/** Parses the shebang line of a script. Throws an error with Redis's message if it is malformed. */
 export function parseScript(body: Buffer): Script {
   const sha = hash('sha1', body, 'hex')
   const listsKeys = /(['"])(scan|keys)\1/i.test(body.toString('latin1'))

@@ -1,10 +1,10 @@
 /**
- * SlicedScript: the time of a script that is not atomic. The script runs in time slices, between which
- * other clients are served, and it waits for commands that reply later.
+ * SlicedScript: schedules a script that is not atomic. The script runs in time slices, between
+ * which other clients are served, and it waits for commands that reply later.
  *
  * The script is stopped when its slices have used up its time, when it has taken too long in total,
- * or when its client has left. A client may close its side right after its request, so the script
- * of such a client still gets `MAX_BLOCKING_MS`.
+ * or when its client has left. A client may half-close its connection right after its request, so
+ * its script still gets `MAX_BLOCKING_MS`.
  */
 import type { Clock, Timer } from '../lib/clock.ts'
 import { TIME_SLICE_MS } from '../lib/time-slice.ts'
@@ -13,9 +13,12 @@ import { MAX_BLOCKING_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './opti
 
 /** The client of a script that is not atomic. */
 export interface ScriptClient {
-  /** Memory that the client accounts for, so it is not taken from that of all scripts. */
+  /**
+   * The script's memory that is already charged to its client, and not to the limit for all
+   * scripts.
+   */
   ownBytes?(): number
-  /** Executes a command, see `ScriptHost.call`. The request has bytes of its own. */
+  /** Executes a command, see `ScriptHost.call`. `request` is a copy, which the client may keep. */
   call(request: Buffer, protocol: Protocol): Buffer | Promise<Buffer>
   /** The number of keys in the database of the script. */
   countKeys(): Promise<number>
@@ -31,10 +34,13 @@ export class SlicedScript {
   readonly #sentMs: number
   /** When the present slice began. */
   #sliceMs: number
-  /** The time that is left, without the present slice. */
+  /** The execution time that the script had left when the present slice began. */
   #leftMs = MAX_SLICED_MS
   #hasCountedKeys = false
-  /** A command does not have to reply to a client that has left, so a timer watches the waits. */
+  /**
+   * A timer that aborts a waiting script if its client has left or its total time is over. A
+   * command may never reply to a client that has left.
+   */
   #watch: Timer | null = null
   #abortWait: (error: unknown) => void = () => {}
 
@@ -44,7 +50,7 @@ export class SlicedScript {
     this.#sentMs = this.#sliceMs = clock.now()
   }
 
-  /** Begins a slice. Throws `ScriptStopped`. */
+  /** Begins a time slice. Throws `ScriptStopped` if the script must not continue. */
   resume(): void {
     this.#sliceMs = this.#clock.now()
     const stop = this.#whyStop(this.#sliceMs)
@@ -55,14 +61,18 @@ export class SlicedScript {
     this.#watch?.cancel()
   }
 
-  /** See `ScriptHost.isDue`. */
+  /**
+   * Whether the time slice is over. Throws `ScriptStopped` if it has exceeded `MAX_BLOCKING_MS`.
+   */
   isDue(): boolean {
     const ms = this.#clock.now() - this.#sliceMs
     if (ms > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
     return ms >= TIME_SLICE_MS
   }
 
-  /** Lets other clients be served. Rejects with `ScriptStopped`. */
+  /**
+   * Yields to other clients until a later turn of the event loop. May reject with `ScriptStopped`.
+   */
   pause(): Promise<void> {
     return this.#waitFor(new Promise<void>((resolve) => this.#clock.soon(resolve)))
   }
