@@ -12,12 +12,12 @@ export interface HistogramValue {
 
 interface Series {
   readonly labels: Readonly<Record<string, string>>
-  /** By bucket, not cumulative. The last one counts values above all bounds. */
+  /** The count of each bucket, not cumulative. The last bucket has the values above all bounds. */
   readonly counts: Float64Array
   sum: number
 }
 
-/** More than any metric needs. A label with unlimited values therefore fails in tests. */
+/** Limit for the label combinations of a histogram, so that an unbounded label fails in tests. */
 const MAX_SERIES = 1000
 
 export class Histogram {
@@ -37,7 +37,7 @@ export class Histogram {
     this.#bounds = bounds
   }
 
-  /** `labelValues` are in the order of the labels. */
+  /** Records one measurement. `labelValues` are in the order of the labels. */
   observe(value: number, ...labelValues: readonly string[]): void {
     this.observeMany(value, 1, ...labelValues)
   }

@@ -11,10 +11,10 @@
 import { write, writeSync } from 'node:fs'
 import { NO_BYTES } from '../lib/bytes.ts'
 
-/** About 5,000 lines. */
+/** Limit for the log text that waits to be written: about 5,000 lines. */
 const MAX_WAITING_CHARS = 1024 * 1024
 const RETRY_MS = 100
-/** Maximum delay of the exit if a pipe is full. */
+/** How long the process may delay its exit to write the last lines to a full pipe. */
 const LAST_LINES_MS = 1000
 const LAST_RETRY_MS = 10
 
@@ -28,8 +28,9 @@ export class LogOutput {
   #unreported = 0
 
   /**
-   * A pipe must be in non-blocking mode. Otherwise the process cannot exit while nobody reads the
-   * pipe. `recovered` is called after lines were lost and all others were written.
+   * If `fd` is a pipe, it must be non-blocking. Otherwise the process cannot exit while nobody
+   * reads the pipe. `recovered` is called with the number of dropped lines once the output has
+   * caught up.
    */
   constructor(fd: number, recovered: (lostLines: number) => void) {
     this.#fd = fd

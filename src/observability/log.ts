@@ -37,7 +37,10 @@ export function openLog(level: Level, name: string): Log {
   return { logger, lostLines: () => output.lostLinesTotal }
 }
 
-/** Fields stay JSON, so that line ends and escape sequences of clients remain escaped. */
+/**
+ * Formats a JSON log line for a terminal. Field values stay JSON, so that line breaks and escape
+ * sequences from clients remain escaped.
+ */
 function plainText(line: string): string {
   const { time, level, msg, ...fields } = JSON.parse(line)
   const pairs = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`)

@@ -1,10 +1,13 @@
-/** Memory advice: what more memory would bring the whole cluster, in figures and in a sentence. */
+/** Memory advice: estimates how much more memory would lower the miss ratio of the cluster. */
 import { tenths } from '../lib/format.ts'
 import { MEMORY_FACTORS, type MissProjection } from '../model/miss-projection.ts'
 
-/** With fewer reads, a miss ratio says little. */
+/** No advice is given below this number of reads, because the miss ratio would say little. */
 const MIN_READS = 1000
-/** A smaller gain is within the error of the estimate: a share of the misses, and of the reads. */
+/**
+ * More memory is advised only if it saves this fraction of the misses and of all reads. A smaller
+ * gain is within the error of the estimate.
+ */
 const MIN_GAIN_OF_MISSES = 0.05
 const MIN_GAIN_OF_READS = 0.001
 
@@ -13,23 +16,25 @@ interface Size {
   readonly missRatio: number
 }
 
-/** Miss ratios are 0 to 1. */
+/** The present miss ratio and its projections for more memory. All ratios are from 0 to 1. */
 export interface MemoryAdvice {
   readonly missRatio: number
-  /** With `factor` times the memory in each member. Larger sizes are added as they become known. */
+  /**
+   * The projected miss ratio with `factor` times the memory in each member, as far as it is known.
+   */
   readonly sizes: readonly Size[]
   readonly text: string
-  /** The shell command that provides the memory of `text`. `null` if more would not help. */
+  /** The shell command that sets the advised memory size. `null` if more memory would not help. */
   readonly command: string | null
 }
 
 /** Returns the command that gives each member `factor` times its memory. */
 export type ResizeCommand = (factor: number) => string
 
-/** Takes the projection of each member. Returns `null` while too little is known. */
+/** Combines the projected misses of all members into advice. `null` while too little is known. */
 export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: ResizeCommand): MemoryAdvice | null {
   if (members.reduce((sum, { reads }) => sum + reads, 0) < MIN_READS) return null
-  // The windows of the members differ in length.
+  // Add up rates, not counts, because the members have measured over periods of different length.
   const rate = (count: (member: MissProjection) => number): number =>
     members.reduce((sum, member) => sum + count(member) / Math.max(1, member.forMs), 0)
   const ratio = (misses: (member: MissProjection) => number): number => rate(misses) / rate(({ reads }) => reads)
@@ -45,7 +50,7 @@ export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: 
   return { missRatio, sizes, text: textOf(missRatio, sizes, advised), command }
 }
 
-/** Twice the memory if that helps, else the first size that does. */
+/** Chooses twice the memory if that lowers the misses enough, else the first size that does. */
 function advisedSize(now: number, sizes: readonly Size[]): Size | undefined {
   const better = sizes.filter(
     ({ missRatio }) => now - missRatio >= Math.max(MIN_GAIN_OF_READS, MIN_GAIN_OF_MISSES * now),

@@ -22,7 +22,7 @@ export interface Sample {
   readonly value: number
 }
 
-/** Called at every scrape. Must be fast and must not throw. */
+/** Reads the value of a metric at every scrape. Must be fast and must not throw. */
 export type Read = () => number | readonly Sample[]
 
 export interface MetricDescription {
@@ -64,15 +64,15 @@ export class Metrics {
   }
 
   /**
-   * `bounds` are the upper bounds of the buckets in ascending order. A last bucket for larger
-   * values is added.
+   * Registers a histogram. `bounds` are the upper bounds of its buckets in ascending order. A last
+   * bucket for larger values is added.
    */
   histogram(name: string, help: string, labels: readonly string[], bounds: readonly number[]): Histogram {
     checkName(name)
     this.#described.push({ name, kind: 'histogram', help, labels })
     const histogram = new Histogram(name, labels, bounds)
-    // A registry only calls `get()` of its metrics. The histogram of prom-client would sort and
-    // hash its labels for every observation.
+    // Register a plain object, because the registry only calls `get()`. The histogram of
+    // prom-client would sort and hash its labels for every observation.
     const metric = {
       name,
       get: async () => ({ name, help, type: 'histogram', aggregator: 'sum', values: histogram.collect() }),
@@ -118,8 +118,8 @@ export class Metrics {
       help,
       labelNames: [...labels],
       registers: [this.#registry],
-      // The values are reset at every scrape, so adding the current number sets it, for counters
-      // and gauges.
+      // A prom-client counter has no `set`. So each scrape resets the metric and adds the current
+      // value, which works for gauges too.
       collect() {
         this.reset()
         const now = read()

@@ -1,5 +1,6 @@
 /**
- * Refusal log: the errors that clients of this member have received. Many applications hide them.
+ * Refusal log: the errors that clients of this member have received. Many applications swallow such
+ * errors, so `TOP` lists them.
  *
  * Errors with the same protocol, command, code and reason share a row, whatever numbers the reason
  * contains. If there are too many rows, the frequent ones are kept, as in `Tally`. The protocol
@@ -10,11 +11,13 @@ import type { Sample } from './metric-registry.ts'
 import type { RefusedClient, RefusedCommand } from './top/top-report.ts'
 
 export interface Refusal extends Pick<RefusedCommand, 'protocol' | 'command' | 'code' | 'reason'> {
-  /** The client has chosen `command`, so it is no label of the metric. */
+  /**
+   * True if `command` is an unknown name from the client. The metric then uses the label `unknown`.
+   */
   readonly isUnknown?: boolean
   readonly inScript?: boolean
   readonly isRoutine: boolean
-  /** `host:port`. Empty if the client is connected to another member. */
+  /** The client's `host:port`. Empty if the client is connected to another member. */
   readonly clientAddress: string
   readonly clientName?: string
 }
@@ -35,12 +38,15 @@ export class RefusalLog {
     this.#clock = clock
   }
 
-  /** `code` must come from a fixed set, and so must `command` unless `isUnknown`. */
+  /**
+   * Records an error. `code` and `command` become metric labels, so they must come from fixed sets,
+   * unless `isUnknown` is set for the command.
+   */
   add(refusal: Refusal): void {
     const { protocol, command, code, isRoutine, inScript = false, clientAddress, clientName = '' } = refusal
     this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
     const nowMs = this.#clock.wallMs()
-    // A slice would keep the whole text in memory.
+    // Copy the truncated reason, because in V8 a slice would keep the whole text in memory.
     const reason = Buffer.from(refusal.reason.slice(0, MAX_REASON_CHARS)).toString()
     const host = clientAddress.slice(0, clientAddress.lastIndexOf(':')).replace(/^\[|\]$/g, '')
     const clients = clientAddress === '' ? [] : [{ host, name: clientName.slice(0, MAX_NAME_CHARS) }]

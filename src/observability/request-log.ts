@@ -3,8 +3,8 @@
  * slow log and to the log. Protocol servers compare the duration with `thresholdMs` first, so that
  * they describe only the requests that are wanted. They report errors to `refusals`.
  *
- * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is a sample.
- * For a sample, the threshold drops to 0 until the next request is added.
+ * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is sampled.
+ * To sample a request, the threshold drops to 0 until the next request is added.
  *
  * A log line has the id of its entry in the slow log instead of the key, because keys are logged at
  * level `debug` only.
@@ -15,15 +15,17 @@ import type { Timing } from '../model/timing.ts'
 import { RefusalLog } from './refusal-log.ts'
 import { MAX_LOGGED_BYTES, SlowLog, type SlowRequest } from './slow-log.ts'
 
-/** Valid during the call of `RequestLog.add`. */
+/** Describes a finished request. The object only has to be valid during `RequestLog.add`. */
 export interface FinishedRequest extends Pick<SlowRequest, 'protocol' | 'command' | 'clientAddress'> {
   /** The first key, if the request has one. */
   readonly key: Buffer | null
-  /** Default: the command and the key. */
+  /** The arguments to show in the slow log. Default: the command and the key. */
   readonly args?: readonly string[] | undefined
-  /** Default: the protocol. */
+  /** The client's name in the slow log. Default: the name of the protocol. */
   readonly clientName?: string
-  /** Updated at the end of the request. */
+  /**
+   * The durations of the request's phases. The caller has updated them at the end of the request.
+   */
   readonly timing: Timing
   /** The status code of HTTP or gRPC. */
   readonly status?: number | undefined
@@ -32,11 +34,11 @@ export interface FinishedRequest extends Pick<SlowRequest, 'protocol' | 'command
 }
 
 export interface SpanRecorder {
-  /** Returns the id of the trace, unless the sampler has dropped it. */
+  /** Creates the spans of a request. Returns the trace ID, or `undefined` if it is not sampled. */
   record(request: FinishedRequest): string | undefined
 }
 
-/** Minimum time between two log lines. */
+/** The minimum time between two log lines about slow requests. */
 const LINE_INTERVAL_MS = 1000
 const SAMPLE_INTERVAL_MS = 100
 const OFF = Number.POSITIVE_INFINITY
@@ -44,7 +46,10 @@ const OFF = Number.POSITIVE_INFINITY
 export class RequestLog {
   readonly slowLog = new SlowLog()
   readonly refusals: RefusalLog
-  /** Faster requests need not be added, unless they have a `traceparent` and `isTracing`. */
+  /**
+   * Protocol servers need not call `add` for a faster request, unless tracing is on and the request
+   * has a `traceparent`.
+   */
   thresholdMs = 0
   readonly #clock: Clock
   readonly #logger: Logger
@@ -55,7 +60,7 @@ export class RequestLog {
   #spans: SpanRecorder | null = null
   #isSampleDue = false
 
-  /** Requests that take at least `slowRequestMs` get a log line. 0: none. */
+  /** Requests that take at least `slowRequestMs` get a log line. 0 turns these lines off. */
   constructor(clock: Clock, logger: Logger = SILENT, slowRequestMs: number = 0) {
     this.refusals = new RefusalLog(clock)
     this.#clock = clock
@@ -64,7 +69,7 @@ export class RequestLog {
     this.slowerThanUs = Math.min(this.#slowerThanUs, this.#lineThresholdMs * 1000)
   }
 
-  /** Threshold of the slow log. Negative: off. */
+  /** The threshold of the slow log in microseconds, as in Redis. A negative value turns it off. */
   get slowerThanUs(): number {
     return this.#slowerThanUs
   }
@@ -164,7 +169,7 @@ function entryOf(request: FinishedRequest, atMs: number): Omit<SlowRequest, 'id'
   }
 }
 
-/** To whole microseconds. */
+/** Rounds a duration in ms to whole microseconds. */
 function rounded(ms: number): number {
   return Math.round(ms * 1000) / 1000
 }

@@ -2,15 +2,15 @@
  * Slow log: the last requests of all protocols that took longer than a threshold, in the memory of
  * the member that received them. `RequestLog` fills it.
  *
- * One slow pipeline replaces all entries. So the slowest request of each second is also kept, for
- * Top.
+ * One slow pipeline can replace all entries. So the slowest request of each second is also kept,
+ * for `TOP`.
  */
 import type { Phases } from '../model/timing.ts'
 
 /** Keys and arguments are cut at this length, as in Redis. */
 export const MAX_LOGGED_BYTES = 128
 
-/** Seconds whose slowest request is kept. */
+/** The slowest request of a second is kept for this many seconds that had a slow request. */
 const MAX_PEAKS = 900
 
 export interface SlowRequest {
@@ -33,7 +33,7 @@ export interface SlowRequest {
 }
 
 export class SlowLog {
-  /** The oldest first. */
+  /** The entries of the slow log, the oldest first. */
   #entries: Omit<SlowRequest, 'id'>[] = []
   #peaks: Omit<SlowRequest, 'id'>[] = []
   #nextId = 0
@@ -57,7 +57,10 @@ export class SlowLog {
     this.#entries.splice(0, this.#entries.length - length)
   }
 
-  /** Returns the id of the entry. Under overload, this is called for each forwarded request. */
+  /**
+   * Adds an entry and returns its ID. Must be cheap: under overload, every forwarded request is
+   * slow.
+   */
   add(request: Omit<SlowRequest, 'id'>): number {
     this.#entries.push(request)
     if (this.#entries.length > this.#maxLength) this.#entries.shift()

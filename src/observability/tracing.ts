@@ -32,9 +32,12 @@ import type { FinishedRequest, SpanRecorder } from './request-log.ts'
 
 const EXPORTERS = { 'http/protobuf': ProtobufExporter, 'http/json': JsonExporter, grpc: GrpcExporter }
 const WARNING_INTERVAL_MS = 60_000
-/** A stop waits this long for the collector. */
+/** How long a stopping member waits for the collector to take the last spans. */
 const CLOSE_MS = 500
-/** UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS. */
+/**
+ * The gRPC status codes that mark a span as failed: UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED,
+ * INTERNAL, UNAVAILABLE and DATA_LOSS.
+ */
 const GRPC_SERVER_ERRORS: readonly number[] = [2, 4, 12, 13, 14, 15]
 
 export interface TracingParts {
@@ -81,7 +84,7 @@ export class Tracing implements SpanRecorder {
     span.setAttribute('jackdaw.protocol', protocol).setAttributes(attributesOf(request))
     if (protocol === 'grpc' ? GRPC_SERVER_ERRORS.includes(status) : status >= 500)
       span.setStatus({ code: SpanStatusCode.ERROR })
-    // A request that did not wait has only one phase.
+    // A request that was only executed, without any wait, needs no child spans for its phases.
     if (timing.executeMs < timing.durationMs) this.#recordPhases(span, startMs, timing)
     span.end(millisToHrTime(endMs))
     return span.spanContext().traceId
@@ -95,7 +98,10 @@ export class Tracing implements SpanRecorder {
     })
   }
 
-  /** `forward` contains the work of the primary, with half of its own time on each side. */
+  /**
+   * Creates a child span for each phase. The span `forward` encloses the work of the primary, with
+   * half of the network time before and half after it.
+   */
   #recordPhases(
     request: Span,
     startMs: number,
@@ -112,7 +118,9 @@ export class Tracing implements SpanRecorder {
     this.#child(parent, 'replicate', arrivedMs + executeMs, replicateMs)
   }
 
-  /** Returns the new span. A phase without a duration gets none, and the parent is returned. */
+  /**
+   * Records a child span and returns it. For a duration of 0, records nothing and returns `parent`.
+   */
   #child(parent: Span, name: string, startMs: number, durationMs: number, attributes: Attributes = {}): Span {
     if (durationMs === 0) return parent
     const span = this.#tracer.startSpan(
@@ -127,7 +135,7 @@ export class Tracing implements SpanRecorder {
   readonly #warn = (problem: unknown): void => {
     if (this.#clock.now() < this.#nextWarningMs) return
     this.#nextWarningMs = this.#clock.now() + WARNING_INTERVAL_MS
-    // A host name with several addresses gives one error for each.
+    // If a host name has several addresses, each fails with its own error. Log only the first.
     const error = String(problem instanceof AggregateError ? problem.errors[0] : problem)
     this.#logger.warn({ error }, 'tracing has a problem: spans may be lost')
   }

@@ -1,4 +1,4 @@
-/** Progress of the copies that this member sends to replicas which are not in sync. */
+/** Copy progress: tracks how far this member is in bringing each of its replicas in sync. */
 import type { ReplicaStats } from '../../cache/index.ts'
 import type { RunningCopy } from './overview-types.ts'
 
@@ -11,17 +11,19 @@ export class CopyProgress {
   #begun = new Map<string, Begun>()
   #open = new Map<string, number>()
 
-  /** `nowMs` is the time of the clock. */
+  /** Records how many slots each replica still lacks. `nowMs` comes from `Clock.now`. */
   update(replicas: readonly ReplicaStats[], nowMs: number): void {
     const begun = new Map<string, Begun>()
     const open = new Map<string, number>()
     for (const { name, incompleteSlots } of replicas) {
       if (incompleteSlots === 0) continue
       const known = this.#begun.get(name)
-      // Slots that were added since do not change the number of those that are done.
+      // If more slots are out of sync than before, raise the total, so that the finished count
+      // stays.
       const added = Math.max(0, incompleteSlots - (this.#open.get(name) ?? 0))
       const slots = (known?.slots ?? 0) + added
-      // After a failure, a copy waits for the member's return. That says nothing about its speed.
+      // The time starts with the first finished slot. Before that, the copy may only be waiting for
+      // a failed member to return, which says nothing about its speed.
       begun.set(name, { slots, beganMs: known === undefined || slots === incompleteSlots ? nowMs : known.beganMs })
       open.set(name, incompleteSlots)
     }

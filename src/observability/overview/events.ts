@@ -25,42 +25,46 @@ export type EventKind =
 
 export interface EventRecord {
   readonly kind: EventKind
-  /** The member concerned. */
+  /** The name of the member that the event is about. */
   readonly member: string
-  /** Cluster time of the first and the last part. */
+  /** When the event began and when it was last extended, in ms of cluster time. */
   readonly ms: number
   readonly untilMs: number
-  /** 0 if the event has none. */
+  /** The number of slots that the event affects, or 0. */
   readonly slots: number
 }
 
-/** An event for people. */
+/** An event as the console shows it, with a sentence that describes it. */
 export interface ShownEvent {
   readonly ms: number
   readonly kind: EventKind
   readonly text: string
 }
 
-/** Interval in which events are noticed. */
+/** How often the monitor checks for new events. */
 export const NOTICE_MS = 250
 const KEPT_RECORDS = 50
 const SHOWN_EVENTS = 30
-/** Records of one event are at most this far apart. */
+/** Records of the same kind and member count as one event if they are at most this far apart. */
 const SAME_EVENT_MS = 5000
-/** What several members do within this time is shown as one event. */
+/**
+ * Events of the same kind on several members are shown as one if they are at most this far apart.
+ */
 const TOGETHER_MS = 10_000
-/** A failover follows the failure within this time. */
+/** A takeover of slots is attributed to a member's failure if it follows within this time. */
 const FAILOVER_MS = 30_000
 
 export class EventLog {
   #records: EventRecord[] = []
 
-  /** The oldest first. */
+  /** The latest records of this member, the oldest first. */
   get records(): readonly EventRecord[] {
     return this.#records
   }
 
-  /** Extends the last record if it is of the same event. */
+  /**
+   * Records an event. If a recent record has the same kind and member, extends that one instead.
+   */
   add(kind: EventKind, member: string, ms: number, slots: number = 0): void {
     const at = this.#records.findLastIndex((record) => isSame(record, kind, member, ms))
     const known = this.#records[at]
@@ -73,13 +77,13 @@ export class EventLog {
   }
 }
 
-/** `records` are those of all members. Returns the newest event first. */
+/** Merges the records of all members into events with a description, the newest first. */
 export function describeEvents(records: readonly EventRecord[]): ShownEvent[] {
   const shown: ShownEvent[] = []
   const sorted = [...records].sort((a, b) => a.ms - b.ms)
   const merged: EventRecord[] = []
   for (const record of sorted) {
-    // What happened to a member is reported by all others, what a member did only by itself.
+    // Drop duplicates: every member reports the start, stop or failure of another member.
     if (merged.some((earlier) => isSame(earlier, record.kind, record.member, record.ms))) continue
     merged.push(record)
   }
@@ -145,7 +149,7 @@ function isSame(record: EventRecord, kind: EventKind, member: string, ms: number
   return record.kind === kind && record.member === member && ms - record.untilMs <= SAME_EVENT_MS
 }
 
-/** `b` is not before `a`. */
+/** Whether `b` is of the same kind as `a` and follows it closely enough to be shown with it. */
 function isTogether(a: EventRecord, b: EventRecord): boolean {
   return a.kind === b.kind && b.ms >= a.ms && b.ms - a.untilMs <= TOGETHER_MS
 }

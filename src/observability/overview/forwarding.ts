@@ -1,22 +1,22 @@
-/** Forwarding: how many requests another member has executed, and what would lower that share. */
+/** Forwarding: the share of requests that were sent on to another member, and how to lower it. */
 import { FIGURES, type Sample, STEP_MS } from './history.ts'
 import type { Forwarding } from './overview-types.ts'
 
 const PERIOD_MS = 60_000
-/** Below this share, forwarding needs no hint. */
+/** If a smaller share of the requests is forwarded, the console shows no hint. */
 const HINT_SHARE = 0.2
 
 export interface ForwardingInput {
-  /** Of all members. */
+  /** The recent samples of all members. */
   readonly samples: readonly Sample[]
   readonly nowMs: number
   readonly members: number
-  /** The options of this member. */
+  /** The options `replicas` and `maxStaleMs` of this member. */
   readonly replicas: number
   readonly maxStaleMs: number
 }
 
-/** Returns `null` if there were no requests. */
+/** Computes the forwarded share of the last minute's requests. `null` if there were no requests. */
 export function forwardingOf(input: ForwardingInput): Forwarding | null {
   const recent = input.samples.filter(([step]) => step * STEP_MS > input.nowMs - PERIOD_MS)
   const sum = (figure: (typeof FIGURES)[number]): number =>

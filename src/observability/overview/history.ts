@@ -6,9 +6,11 @@ import { MISS_REASONS, type MissReason } from '../../model/removal-reason.ts'
 import { quantileOf } from './quantile.ts'
 
 export const STEP_MS = 5000
-/** The first one of 15 minutes, and one for each step since. */
+/** The number of samples that span 15 minutes, including both ends. */
 export const KEPT_SAMPLES = 181
-/** After a longer pause, the history has a gap. */
+/**
+ * A late sample fills at most this many missed steps. After a longer pause, the history has a gap.
+ */
 const MOST_LATE_STEPS = 6
 
 /** Counters since the start of the process, and current values. */
@@ -24,7 +26,7 @@ export interface Counters {
   readonly misses: Readonly<Record<MissReason, number>>
   readonly expired: number
   readonly evicted: number
-  /** Number of requests by duration, for the buckets of `bounds`. */
+  /** The number of requests in each duration bucket. The `History` constructor gets the bounds. */
   readonly durations: readonly number[]
   /** Processor time in ms. */
   readonly cpuMs: number
@@ -60,7 +62,7 @@ export const FIGURES = [
   ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
 ] as const
 
-/** The number of the step since 1970, and the figures. */
+/** One sample: its time since 1970 in steps of `STEP_MS`, and the values of `FIGURES`. */
 export type Sample = readonly [step: number, ...figures: (number | null)[]]
 
 export class History {
@@ -128,7 +130,9 @@ export class History {
   }
 }
 
-/** Three significant digits or whole numbers, which keeps responses small. */
+/**
+ * Rounds to three significant digits, or from 100 on to a whole number, to keep responses small.
+ */
 function rounded(value: number): number {
   return value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
 }

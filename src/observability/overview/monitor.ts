@@ -16,13 +16,15 @@ import { type Counters, History, KEPT_SAMPLES, type Sample, STEP_MS } from './hi
 import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
-/** The others are asked this often, so that the figures of a member outlive it. */
+/**
+ * How often a member fetches the figures of the others, so that they survive a member's failure.
+ */
 const GATHER_MS = STEP_MS
 const ASK_MS = 1000
-/** Evictions after a pause of this length are a new event. */
+/** Evictions are reported as a new `full` event if there were none for this long. */
 const EVICTION_PAUSE_MS = 10 * 60_000
 
-/** Counters of the ownership of slots, since the start. */
+/** The slots that this member has taken over, found lost and transferred since its start. */
 export interface SlotCounters {
   readonly failedOver: number
   readonly lost: number
@@ -30,13 +32,16 @@ export interface SlotCounters {
 }
 
 interface Answer extends MemberFigures {
-  /** For the first call of a member: its own samples, so that they outlive a rolling update. */
+  /**
+   * The samples that the responder has kept of the caller. They are sent on the caller's first
+   * request, so that its history survives a restart.
+   */
   readonly yours: readonly Sample[]
 }
 
 export interface MonitorParts {
   readonly clock: Clock
-  /** Cluster time. */
+  /** Returns the cluster time in ms since 1970. */
   readonly nowMs: () => number
   readonly calls: Pick<CacheCalls, 'call' | 'handle'>
   readonly clusterInfo: Pick<ClusterInfo, 'version' | 'members' | 'replicas' | 'ready'>
@@ -52,7 +57,9 @@ export interface MonitorParts {
   readonly slots: () => SlotCounters
   readonly projection: () => MissProjection
   readonly resizeCommand: ResizeCommand
-  /** Members that answer probes, and get no data through. */
+  /**
+   * Returns the members that answer gossip probes but to which no data gets through (wrong MTU).
+   */
   readonly stalled: () => readonly string[]
   readonly refusals: Pick<RefusalLog, 'unexpected'>
 }
@@ -62,7 +69,7 @@ export class Monitor {
   readonly #history: History
   readonly #events = new EventLog()
   readonly #copies = new CopyProgress()
-  /** State and generation by name. */
+  /** The generation and state of each member at the last check, by name, to detect changes. */
   #members = new Map<string, string>()
   #clusterInfoVersion = ''
   #ready = false
@@ -71,7 +78,7 @@ export class Monitor {
   #evictedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | null = null
   #gatheredMs = Number.NEGATIVE_INFINITY
-  /** What the others have said, by name. Kept for members that are down. */
+  /** The latest figures of the other members, by name. They are kept while a member is down. */
   readonly #others = new Map<string, MemberFigures>()
 
   constructor(parts: MonitorParts) {
@@ -92,7 +99,9 @@ export class Monitor {
     this.#timer?.cancel()
   }
 
-  /** The state of the cluster, with the samples after a step. Takes up to a second. */
+  /**
+   * Builds the overview of the cluster, with the samples after `afterStep`. Takes up to a second.
+   */
   overview(afterStep: number, done: (overview: Overview) => void): void {
     const { topology, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
     this.#gather(() =>
@@ -117,7 +126,7 @@ export class Monitor {
     )
   }
 
-  /** Asks the live members for what is new. */
+  /** Fetches the current figures and the new samples of all other live members. */
   #gather(done: () => void): void {
     const { clock, calls, clusterInfo, topology } = this.#parts
     this.#gatheredMs = clock.now()
@@ -173,12 +182,12 @@ export class Monitor {
     this.#clusterInfoVersion = clusterInfo.version
     const members = new Map<string, string>()
     for (const { name, generation, state } of clusterInfo.members()) {
-      // A suspected member may still be alive.
+      // Treat a suspected member as alive, so that a refuted suspicion causes no event.
       const id = `${generation} ${state === 'suspect' ? 'alive' : state}`
       members.set(name, id)
       const before = this.#members.get(name)
       if (before === id) continue
-      // The generation is the time at which the process started, so all members report the same.
+      // Use the generation, which is the start time of the process, so all members report one time.
       if (isLive({ state })) this.#events.add('started', name, generation)
       else if (before !== undefined) this.#events.add(state === 'dead' ? 'failed' : 'stopped', name, nowMs())
     }

@@ -6,13 +6,15 @@ import type { Sample } from './history.ts'
 
 export interface RunningCopy {
   readonly to: string
-  /** All slots since the copy began, and those that are in sync now. */
+  /**
+   * The number of slots to synchronise since the copy began, and how many of them are in sync now.
+   */
   readonly slots: number
   readonly done: number
   readonly forMs: number
 }
 
-/** What a member says about itself. */
+/** The figures that a member reports about itself to the other members. */
 export interface MemberFigures {
   readonly version: string
   readonly samples: readonly Sample[]
@@ -20,23 +22,26 @@ export interface MemberFigures {
   readonly copies: readonly RunningCopy[]
   readonly refused: number
   readonly projection: MissProjection
-  /** Members that answer its probes, and get no data through. */
+  /** The members that answer this member's gossip probes, but to which no data gets through. */
   readonly stalled: readonly string[]
 }
 
-/** `unknown`: the member did not respond within a second. */
+/** The state of a member in the console. `unknown`: it did not respond within a second. */
 export type ShownState = 'ready' | 'copying' | 'leaving' | 'unknown' | 'down'
 
 export interface ShownMember {
   readonly name: string
   readonly state: ShownState
-  /** How long it has been down, if this is known. */
+  /** How long the member has been down. `null` if it is up, or the time is unknown. */
   readonly downMs: number | null
   readonly zone: string
-  /** Empty if unknown. */
+  /** The Jackdaw version of the member. Empty if unknown. */
   readonly version: string
   readonly slots: number
-  /** Rates are those at the end of the charts. `null` if the member is down or has no sample. */
+  /**
+   * The member's latest figures, as the charts end with them. `null` if it is down or has no
+   * sample.
+   */
   readonly keys: number | null
   readonly requests: number | null
   readonly cpu: number | null
@@ -54,7 +59,7 @@ export interface SlotGroup {
 
 export interface ShownCopy extends RunningCopy {
   readonly from: string
-  /** `null` if it is not known yet. */
+  /** The estimated time until the copy is complete. `null` until the first slot is done. */
   readonly leftMs: number | null
 }
 
@@ -69,11 +74,11 @@ export interface Verdict {
   readonly update: { readonly mayStart: boolean; readonly title: string; readonly reason: string }
 }
 
-/** Shares of the requests for keys of the last minute, 0 to 1. */
+/** The shares of the last minute's requests that went to another member or zone, from 0 to 1. */
 export interface Forwarding {
   readonly share: number
   readonly crossZoneShare: number
-  /** How to forward less. `null` if the share is small. */
+  /** Advice on how to forward fewer requests. `null` if the share is small. */
   readonly hint: string | null
 }
 
@@ -81,23 +86,25 @@ export interface Overview {
   readonly seenBy: string
   /** The port for Redis clients. */
   readonly respPort: number
-  /** Cluster time. */
+  /** The cluster time at which the overview was made, in ms since 1970. */
   readonly nowMs: number
   readonly verdict: Verdict
   readonly members: readonly ShownMember[]
   readonly slots: readonly SlotGroup[]
-  /** The first and the last slot of the first ranges without a replica. */
+  /** The slot ranges without an in-sync replica, as first and last slot. Long lists are cut. */
   readonly uncopied: readonly (readonly [from: number, to: number])[]
   readonly copies: readonly ShownCopy[]
-  /** `null` without requests. */
+  /** The share of forwarded requests. `null` if there were no requests in the last minute. */
   readonly forwarding: Forwarding | null
-  /** `null` while too little is known. */
+  /** Whether more memory would lower the misses. `null` while too little is known. */
   readonly advice: MemoryAdvice | null
   readonly events: readonly ShownEvent[]
-  /** The errors that Top lists, without routine ones. */
+  /**
+   * The number of errors that clients got in the last hour, without routine ones. `TOP` lists them.
+   */
   readonly refused: number
   readonly stepMs: number
-  /** The names of the figures in `samples`, after the step. */
+  /** The names of the values in each sample, which follow its step number. */
   readonly figures: readonly string[]
   readonly samples: Readonly<Record<string, readonly Sample[]>>
 }

@@ -14,13 +14,13 @@ export interface OverviewInput {
   readonly report: ClusterReport
   readonly respPort: number
   readonly ranges: readonly SlotRange[]
-  /** By name. */
+  /** The figures that each member has reported, by its name. */
   readonly figures: ReadonlyMap<string, MemberFigures>
   /** The number of replicas that each slot should have. */
   readonly replicas: number
   readonly maxStaleMs: number
   readonly nowMs: number
-  /** Only samples after this step. */
+  /** The overview includes only samples after this step. The console has the earlier ones. */
   readonly afterStep: number
   readonly resizeCommand: ResizeCommand
 }
@@ -31,7 +31,7 @@ export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
-  // The charts end here too, because some members may not have sampled the latest step yet.
+  // Use the step before the latest, as the charts do. Some members may not have sampled the latest.
   const step = samples.reduce((latest, [at]) => Math.max(latest, at), 0) - 1
   const members = report.members
     .filter(({ state }) => state !== 'left')
@@ -43,7 +43,7 @@ export function overviewOf(input: OverviewInput): Overview {
     return state === 'down' || own === undefined ? [] : { name, ...own }
   })
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
-  // The figures of a member that does not respond are old.
+  // Ignore the reports of members that do not respond, because they are outdated.
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
   const stalled = [...new Set(responding.flatMap(({ name }) => figures.get(name)?.stalled ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>

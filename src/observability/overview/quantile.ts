@@ -4,8 +4,9 @@
  */
 
 /**
- * `counts` has one number for each upper bound in `bounds` and one for larger values. Returns
- * `null` without measurements, and the largest bound for values above it.
+ * Returns the quantile `share`, from 0 to 1. `counts` has one number for each upper bound in
+ * `bounds` and one for larger values. Returns `null` without measurements, and at most the largest
+ * bound.
  */
 export function quantileOf(share: number, counts: readonly number[], bounds: readonly number[]): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0)

@@ -12,7 +12,7 @@ export interface VerdictInput {
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
-  /** Members that answer probes, and get no data through. */
+  /** The members that answer gossip probes, but to which no data gets through. */
   readonly stalled: readonly string[]
 }
 
@@ -148,7 +148,7 @@ function summaryOf(facts: Facts): Summary {
   }
 }
 
-/** The most keys that one member has in these slots. Assumes evenly filled slots. */
+/** Estimates the most keys that any one primary has in these slots. Assumes evenly filled slots. */
 function keysOf(groups: readonly SlotGroup[], members: readonly ShownMember[]): number {
   const keys = members.map((member) => {
     const slots = groups.reduce((sum, group) => sum + (group.primary === member.name ? group.slots : 0), 0)

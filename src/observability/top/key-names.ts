@@ -1,21 +1,27 @@
-/** Names of keys and prefixes in tallies: the first bytes of a stored key, one character each. */
+/** Key names for the statistics of `TOP`: the first bytes of a stored key as a latin1 string. */
 import { clientKey, DATABASES, databaseOf, PREFIX_BYTES } from '../../model/stored-key.ts'
 import type { Named } from './top-report.ts'
 
 const MAX_NAME_BYTES = 256
-/** One or two segments. The first may begin with a separator, as in `/api/` and Django's `:1:`. */
+/**
+ * Matches the first one or two segments of a key, each with its separator. The first may also begin
+ * with a separator, as in `/api/` and Django's `:1:`.
+ */
 const SEGMENTS = /^(.[^:/|]*[:/|]+)([^:/|]+[:/|]+)?/s
-/** For keys without segments. */
+/** The fallback for keys without `:`, `/` or `|`: a leading word that ends with `-`, `_` or `.`. */
 const WORD = /^([a-z]+[-_.])/i
 
-/** `null` for entries that no client sees. */
+/** Returns the name under which a key is counted, or `null` for internal entries such as leases. */
 export function nameOf(key: Buffer, start: number = 0, end: number = key.length): string | null {
   return databaseOf(key, start) < DATABASES
     ? key.toString('latin1', start, Math.min(end, start + MAX_NAME_BYTES))
     : null
 }
 
-/** `shop:` and `shop:cart:` for `shop:cart:7`. The empty prefix for a key without separators. */
+/**
+ * Returns the prefixes under which a key is counted: `shop:` and `shop:cart:` for `shop:cart:7`. A
+ * key without separators has the empty prefix.
+ */
 export function prefixesOf(name: string): readonly string[] {
   const start = name.startsWith('\0') ? PREFIX_BYTES : 0
   const key = name.slice(start)

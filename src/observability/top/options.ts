@@ -1,12 +1,16 @@
 /** Tunable numbers of Top. */
 
-/** Rows of each list in a report. */
+/** The number of rows in each list of a report. */
 export const SHOWN_ROWS = 10
-/** Rows of each list that a member sends. With fewer, sums over the members lack more parts. */
+/**
+ * The rows of each list that a member contributes. Lower: the sums over all members are less exact.
+ */
 export const SENT_ROWS = 50
 /** Rates cover one to two windows. Longer windows are more exact, and show changes later. */
 export const WINDOW_MS = 15_000
-/** Entries that a survey examines at a time. Requests of clients wait meanwhile. */
+/** The entries that the memory survey examines in one batch. Requests of clients wait meanwhile. */
 export const SURVEY_STEPS = 500
-/** The pause between these batches. A shorter one takes a larger share of the CPU. */
+/**
+ * The pause between two batches of the memory survey. Lower: it takes a larger share of the CPU.
+ */
 export const SURVEY_PAUSE_MS = 5

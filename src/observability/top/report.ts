@@ -19,7 +19,10 @@ export interface MemberTop {
   readonly refused: readonly RefusedCommand[]
 }
 
-/** A prefix of two segments is shown from this share of the whole on. Most others contain an ID. */
+/**
+ * A prefix of two segments is shown only if it has this share of the total. Most smaller ones
+ * contain an ID, such as `user:42:`.
+ */
 const MIN_NESTED_SHARE = 0.05
 
 export function reportOf(
@@ -87,7 +90,7 @@ export function slowestOf<Command extends { readonly durationMs: number }>(comma
   return commands.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SHOWN_ROWS)
 }
 
-/** The largest prefixes, with those of two segments below their first segment. */
+/** Selects the largest prefixes, and lists each prefix of two segments below its first segment. */
 function outline<Field extends string>(rows: readonly Row<Field>[], whole: number): [Prefix, Figures<Field>][] {
   const firstOf = (name: string): string | undefined => prefixesOf(name)[0]
   const shown = rows

@@ -14,15 +14,18 @@ import { type Row, sumRows, Tally } from './tally.ts'
 
 /** The typical memory of an entry's header and its part of the indexes. */
 const OVERHEAD_BYTES = 64
-/** The rest between two surveys: at least this time, and this multiple of the last one's time. */
+/**
+ * The pause between two surveys is at least `MIN_REST_MS`, and `REST_FACTOR` times the duration of
+ * the last survey.
+ */
 const MIN_REST_MS = 1000
 const REST_FACTOR = 4
-/** A survey that is overdue by more than this time is not shown while the next one runs. */
+/** If the next survey starts this much later than it was due, the old result is no longer shown. */
 const OUTDATED_MS = 5000
 
 export interface SurveyParts {
   readonly clock: Clock
-  /** Cluster time. */
+  /** Returns the cluster time in ms since 1970, which decides about expiry. */
   readonly nowMs: () => number
   readonly isPrimary: (slot: number) => boolean
   /** The part of the store that a survey reads. */
@@ -33,11 +36,11 @@ export interface SurveyParts {
 }
 
 export interface SurveyFigures {
-  /** All entries, and those that the figures are made of. */
+  /** The number of all entries, and of those that were examined. Other figures are scaled up. */
   readonly entries: number
   readonly examined: number
   readonly bytes: number
-  /** `total` is in bytes. */
+  /** The largest prefixes. The `total` of a row is its memory in bytes. */
   readonly prefixes: readonly Row<'keys' | 'keysWithoutTtl'>[]
   readonly largest: readonly { readonly name: string; readonly bytes: number; readonly expires: boolean }[]
 }

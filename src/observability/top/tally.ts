@@ -17,7 +17,10 @@ export class Tally<Field extends string> {
     this.#zero = zero
   }
 
-  /** The figures of a name, for the caller to increase before the next call. */
+  /**
+   * Returns the mutable figures of a name. Update them before the next call, which may drop the
+   * row.
+   */
   of(name: string): Figures<Field> {
     let figures = this.#rows.get(name)
     if (figures === undefined) {

@@ -8,13 +8,13 @@ import type { MemoryAdvice } from '../memory-advice.ts'
 
 /** A key or a prefix. The empty prefix stands for the keys that have none. */
 export interface Named {
-  /** As UTF-8. A name of 256 bytes or more is cut there and ends with `…`. */
+  /** The key or prefix as UTF-8. A name of 256 bytes or more is cut there and ends with `…`. */
   readonly name: string
   readonly database: number
 }
 
 export interface Prefix extends Named {
-  /** The row is a part of the last row above it that is not nested. */
+  /** True for a prefix of two segments, which is listed below the row of its first segment. */
   readonly isNested: boolean
 }
 
@@ -22,7 +22,7 @@ export interface Rates {
   readonly hits: number
   readonly misses: number
   readonly writes: number
-  /** The sum of the three. */
+  /** The sum of hits, misses and writes. */
   readonly total: number
 }
 
@@ -47,7 +47,7 @@ export interface LargeKey extends Named {
 export interface PrefixMemory extends Prefix {
   readonly keys: number
   readonly keysWithoutTtl: number
-  /** Keys, values and an estimate for the indexes, without replicas. */
+  /** The memory of keys and values, with an estimate for the indexes. Replicas are not counted. */
   readonly bytes: number
 }
 
@@ -58,9 +58,9 @@ export interface ClientGroup {
   /** The name of `CLIENT SETNAME`, or the library, or the `User-Agent`. May be empty. */
   readonly name: string
   readonly connections: number
-  /** A rate in a report, and a count in the figures of a single connection. */
+  /** Requests per second in a report. For a single connection, the number of new requests. */
   readonly requests: number
-  /** Requests that wait, and responses that the client has not read. */
+  /** The memory of waiting requests, and of responses that the client has not read. */
   readonly bufferedBytes: number
 }
 
@@ -68,10 +68,10 @@ export interface ClientGroup {
 export interface SlowCommand {
   /** The member that received the request. */
   readonly member: string
-  /** In ms since 1970. */
+  /** When the request ended, in ms since 1970. */
   readonly atMs: number
   readonly command: string
-  /** The first key. Empty if there is none. */
+  /** The first key of the request. Empty if it has none. */
   readonly key: string
   readonly client: string
   readonly durationMs: number
@@ -87,21 +87,23 @@ export type RefusedClient = Pick<ClientGroup, 'host' | 'name'>
 /** Errors with the same protocol, command, code and reason. */
 export interface RefusedCommand {
   readonly protocol: string
-  /** `xadd`, `config|set` or `PUT /v1/{key}`. Empty if the request named no command. */
+  /**
+   * The command, such as `xadd`, `config|set` or `PUT /v1/{key}`. Empty if the request named none.
+   */
   readonly command: string
-  /** A script has called the command. */
+  /** True if a script has called the command. */
   readonly inScript: boolean
   /** The first word of a RESP error, or the code of the other protocols. */
   readonly code: string
   /** The text of the latest error, without values. */
   readonly reason: string
-  /** Clients expect this error, as they do a redirect or the answer to a probe. */
+  /** True for errors that clients expect, such as a redirect or the answer to a feature probe. */
   readonly isRoutine: boolean
-  /** Errors from `firstMs` to `lastMs`, which are in ms since 1970. */
+  /** The number of errors between `firstMs` and `lastMs`, which are in ms since 1970. */
   readonly count: number
   readonly firstMs: number
   readonly lastMs: number
-  /** The latest five. A script that runs on another member than its client's adds none. */
+  /** The last five clients that got the error. Clients of forwarded scripts are not listed. */
   readonly clients: readonly RefusedClient[]
 }
 
@@ -110,7 +112,7 @@ export interface TopReport {
   readonly missing: readonly string[]
   /** The rate of all reads and writes of keys. */
   readonly operations: number
-  /** The share of these operations that was sampled, 0 to 1. */
+  /** The share of `operations` that was sampled, from 0 to 1. */
   readonly sampled: number
   readonly hotKeys: readonly HotKey[]
   readonly hotPrefixes: readonly (Prefix & Rates)[]
@@ -120,15 +122,15 @@ export interface TopReport {
   /** The memory of all keys, counted as in `PrefixMemory`. */
   readonly bytes: number
   readonly memory: readonly PrefixMemory[]
-  /** What more memory would bring. `null` while too little is known. */
+  /** Whether more memory would lower the misses. `null` while too little is known. */
   readonly advice: MemoryAdvice | null
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]
   /** The slowest commands of the last 15 minutes that are still in the slow logs. */
   readonly slowest: readonly SlowCommand[]
-  /** Each row has an error of the last hour. Routine errors come last. */
+  /** The errors that clients have received in the last hour. Routine errors come last. */
   readonly refused: readonly RefusedCommand[]
 }
 
-/** Asks all members. Takes up to 2 s. */
+/** Collects the report of `TOP` from all members. Takes up to 2 s. */
 export type AskTop = (done: (report: TopReport) => void) => void

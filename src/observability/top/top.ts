@@ -57,7 +57,7 @@ export class Top {
     const missing: string[] = []
     const finish = (): void => {
       if (heard.length + missing.length <= others.length) return
-      // Rows of the same size keep their order, whichever member responds first.
+      // Sort by member, so that the order of equal rows does not depend on who responded first.
       heard.sort((a, b) => a.member.localeCompare(b.member))
       done(reportOf(heard, missing.sort(), this.#parts.resizeCommand))
     }

@@ -17,7 +17,7 @@ type Use = (typeof USES)[number]
 type ClientField = 'connections' | 'bufferedBytes'
 
 const RESTART_MS = 1000
-/** An estimate from fewer samples is mostly chance. */
+/** A rate that is estimated from fewer samples is not reported, because it is mostly chance. */
 const MIN_SAMPLES = 4
 const NO_USES = { total: 0, samples: 0, hits: 0, misses: 0, writes: 0 }
 
@@ -33,14 +33,16 @@ export interface TrafficParts {
   }
 }
 
-/** Rates per second, except for the connections and buffers of clients. */
+/**
+ * The traffic of one member. All figures are per second, except clients' connections and buffers.
+ */
 export interface TrafficFigures {
   readonly operations: number
   readonly samples: number
   readonly keys: readonly Row<Use>[]
   readonly prefixes: readonly Row<Use>[]
   readonly missed: readonly Row<MissReason>[]
-  /** Names are the JSON of protocol, host and name. */
+  /** The busiest clients. The name of a row is the JSON array `[protocol, host, name]`. */
   readonly clients: readonly Row<ClientField>[]
 }
 
@@ -58,7 +60,9 @@ class Window {
 }
 
 export class Traffic {
-  /** Since the start. The sum is exact, and at most a second behind. */
+  /**
+   * The misses since the start, by sampled reason. Their sum is exact, and at most a second behind.
+   */
   readonly misses: Record<MissReason, number> = { ...NO_MISSES }
   readonly #parts: TrafficParts
   #previous: Window
@@ -83,7 +87,7 @@ export class Traffic {
     this.#timer?.cancel()
   }
 
-  /** O(connections). */
+  /** Returns the rates over the previous and the current window. O(connections). */
   figures(): TrafficFigures {
     const [previous, current] = [this.#previous, this.#current]
     const perSecond = 1000 / Math.max(RESTART_MS, this.#parts.clock.now() - previous.beganMs)
@@ -135,7 +139,10 @@ export class Traffic {
   }
 }
 
-/** A stalled client sends few requests, so a buffered KiB counts as one request a second. */
+/**
+ * Ranks clients by their requests per second. Each buffered KiB counts as one request, so that a
+ * stalled client, which sends few requests, is listed too.
+ */
 export function biggestClients(rows: readonly Row<ClientField>[], count: number): Row<ClientField>[] {
   const size = ([, { total, bufferedBytes }]: Row<ClientField>): number => total + bufferedBytes / 1024
   return rows.toSorted((a, b) => size(b) - size(a) || b[1].connections - a[1].connections).slice(0, count)
