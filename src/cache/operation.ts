@@ -137,7 +137,7 @@ export const Condition = codes('Condition', {
    * bytes.
    */
   IfEqual: 11,
-  /** For SET and LEASE: `ms`, `counter` and `writer` are the token of the key's valid lease. */
+  /** A SET or LEASE needs the token of the key's valid lease in `ms`, `counter` and `writer`. */
   IfLease: 12,
 })
 export type Condition = CodeOf<typeof Condition>
@@ -163,11 +163,11 @@ export const Flag = flags('Flag', {
   AnyType: 64,
   /** Makes RENAME act as MOVE of Redis: a missing source is no error, but an equal target is. */
   MayBeMissing: 32,
-  /** For INCREMENT: the new expiry applies only if the entry has none. */
+  /** An INCREMENT sets its expiry only if the entry has none. */
   KeepOldExpiry: 128,
-  /** For SET: the entry keeps its tags. */
+  /** A SET keeps the tags of the entry that it replaces. */
   KeepTags: 256,
-  /** For DESCRIBE: returns an entry whose value is the list of tags. */
+  /** A DESCRIBE also returns an entry whose value is the list of the key's tags. */
   WantTags: 512,
 })
 export type Flags = BitsOf<'Flag'>
@@ -229,17 +229,17 @@ export class Operation extends Item {
   expiry: ExpiryMode = ExpiryMode.None
   expiryMs = 0
   ack: AckMode = AckMode.Local
-  /** For SET_RANGE: the first byte to overwrite. */
+  /** The position of the first byte that `Op.SetRange` overwrites. */
   offset = 0
-  /** For REQUIRE: the number of following operations that depend on it. */
+  /** How many following operations of the transaction are skipped if this `Op.Require` fails. */
   skipCount = 0
-  /** For `Condition.IfEqual`: the length of the expected value, with which `value` begins. */
+  /** How many leading bytes of `value` are the value that `Condition.IfEqual` expects. */
   comparedBytes = 0
-  /** For LEASE: an entry that expires within this time is due for a refresh. */
+  /** `Op.Lease` also grants a lease for an existing entry if it expires within this time. */
   refreshMs = 0
-  /** For SET: the keyspace event that observers get. `null`: the normal event of a SET. */
+  /** The keyspace event that observers get for a SET. `null` means the normal `set` event. */
   event: EventCode | null = null
-  /** For reads: the maximum staleness of a replica that may respond. 0: only the primary. */
+  /** How stale a replica may be to answer this read. With 0, only the primary answers. */
   maxStaleMs = 0
   /**
    * Keeps pipelined operations in order. If `Cache.execute` does not answer at once, it sets this
@@ -267,7 +267,7 @@ export class Operation extends Item {
   origin = ''
   /** True once `storeKeys` has added the database prefix to the keys (`model/stored-key.ts`). */
   isStored = false
-  /** For RENAME and COPY: the database of the second key. `null`: the same. */
+  /** The database of the target key of a RENAME or COPY. `null`: the database of the source. */
   targetDatabase: number | null = null
 
   /** Whether `batch` names a batch that takes this operation, or the one before it, to a member. */
@@ -424,15 +424,15 @@ export interface Outcome {
    * size of the result.
    */
   readonly length: number
-  /** For the commands of collections: the number that the command returns. */
+  /** The numeric result of a collection command, such as the length that LLEN returns. */
   readonly count: number
-  /** For REQUIRE: whether its condition holds. */
+  /** Whether the condition of an `Op.Require` holds. */
   readonly requirementMet: boolean
   /**
    * For DESCRIBE: the memory and access statistics of the entry. `null` if the key does not exist.
    */
   readonly usage: Usage | null
-  /** For LEASE: the token, if the lease was granted. */
+  /** The token of the lease that an `Op.Lease` was granted. Otherwise `null`. */
   readonly token: Version | null
   /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */
   readonly nowMs?: number

@@ -2,15 +2,15 @@
  * Batch messages: the operations that were collected for one member, sent as one call.
  *
  *     call      u16 n | u48 time of sending, in ms since 1970 |
- *               n x (u16 slot | operation, as in a call of kind 20)
+ *               n x (u16 slot | operation, as in a `CallKind.Operation` call)
  *     response  n x (u8 result | data), in the order of the call
- *       0 done      outcome, as in the response of kind 20
+ *       0 done      outcome, as in the response to a single operation
  *       1 value     u8 flags (1 JSON, 4 expires) | stamp | text writer |
  *                   [u48 expiry, ms since 1970] | u32 length | value: a GET that found an entry
- *       2 refused   as in the response of kind 20
- *       3 error     as in the response of kind 20
+ *       2 refused   as in the response to a single operation
+ *       3 error     as in the response to a single operation
  *       4 retry     not executed: must be sent as a single request
- *       5 no room   as in the response of kind 20
+ *       5 no room   as in the response to a single operation
  *
  * Further bytes are ignored. A member that does not know this kind returns a failure and executes
  * nothing.
