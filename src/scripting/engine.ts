@@ -15,10 +15,10 @@ import { type ExclusiveDatabase, ExclusiveRun } from './exclusive-run.ts'
 import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput, ScriptStopped, TOO_LONG } from './instance.ts'
 import {
   COLLECTED_BYTES,
+  MAX_BLOCKING_MS,
   MAX_IDLE_BYTES,
   MAX_IDLE_INSTANCE_BYTES,
   MAX_MEMORY_BYTES,
-  MAX_BLOCKING_MS,
   MAX_STARTED_SCRIPTS,
   MEMORY_PER_REPLY_BYTE,
   MIN_MEMORY_BYTES,

@@ -1,5 +1,5 @@
 /** Public interface of the script engine. */
-export { type TimeBudget, ScriptEngine } from './engine.ts'
+export { ScriptEngine, type TimeBudget } from './engine.ts'
 export type { Protocol, ScriptInput } from './instance.ts'
 export { MAX_MEMORY_BYTES, MEMORY_PER_REPLY_BYTE, MIN_MEMORY_BYTES } from './options.ts'
 export { parseScript, type Script } from './script.ts'

@@ -16,7 +16,7 @@ import { MIN_DELTA_BYTES } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { CollectionKind } from '../../model/item.ts'
-import { PREDICTION_GROWTH, MIN_PREDICTIONS } from '../options.ts'
+import { MIN_PREDICTIONS, PREDICTION_GROWTH } from '../options.ts'
 import type { SpeculationRequest, SpeculationResponse } from '../remote/call-table.ts'
 
 /** A command that equals one of this many previous commands is predicted to repeat its result. */

@@ -73,7 +73,9 @@ export class FaultBarrier {
         if (name === 'scan') return (query: ScanQuery) => this.scan(cache.scan(query))
         if (name === 'select') return (database: number) => this.cache(cache.select(database))
         const property: unknown = Reflect.get(cache, name)
-        return typeof property === 'function' ? (...args: unknown[]) => property.apply(cache, args.map(guard)) : property
+        return typeof property === 'function'
+          ? (...args: unknown[]) => property.apply(cache, args.map(guard))
+          : property
       },
     })
   }
