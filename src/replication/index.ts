@@ -4,4 +4,5 @@
 export type { ListedVoters, Members } from './core/context.ts'
 export type { PeerCalls, PeerIdentity } from './core/peers.ts'
 export { TICK_MS } from './options.ts'
-export { Replication, type ReplicationStats, type Route } from './replication.ts'
+export type { Route } from './ownership/admission.ts'
+export { Replication, type ReplicationStats } from './replication.ts'

@@ -368,6 +368,13 @@ export class LocalReplicas implements ReceiverEvents {
     for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
   }
 
+  /** Marks every copy of another member's slot as out of sync, and tells the primaries. */
+  markAllOutOfSync(): void {
+    const { table } = this.#context
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.role(slot) === Role.None) table.markOutOfSync(slot)
+    this.statusChanged()
+  }
+
   /** Sends an acknowledgement to every primary. */
   acknowledge(): void {
     for (const receiver of this.#receivers.values()) receiver.statusChanged()

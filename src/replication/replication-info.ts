@@ -84,6 +84,29 @@ export class ReplicationInfo {
     }))
   }
 
+  /** The sums and maxima of all streams from this member, for metrics. */
+  streamStats() {
+    let backlogBytes = 0
+    let lagMs = 0
+    let sinceComparedMs = 0
+    let replicaSlotsOutOfSync = 0
+    const nowMs = this.#context.clock.now()
+    for (const sender of this.#replicas.all()) {
+      backlogBytes += sender.backlogBytes
+      replicaSlotsOutOfSync += sender.incompleteSlots.size
+      lagMs = Math.max(lagMs, sender.lagMs(nowMs))
+      sinceComparedMs = Math.max(sinceComparedMs, nowMs - sender.comparedMs)
+    }
+    return {
+      backlogBytes,
+      /** Time since the slowest replica with a backlog acknowledged anything. */
+      lagSeconds: lagMs / 1000,
+      replicaSlotsOutOfSync,
+      /** Time since all in-sync replicas of this member's slots were last compared. */
+      sinceComparedMs,
+    }
+  }
+
   #copiesOf(name: string, generation: number): MemberCopies {
     const { self, table } = this.#context
     const sender = this.#replicas.sender({ name, generation })

@@ -6,12 +6,23 @@
 import { coalesced } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
 import { filterRanges, type RangeEnd } from '../model/slot-ranges.ts'
-import type { SlotSet } from '../model/slot-set.ts'
+import { SlotSet } from '../model/slot-set.ts'
 import type { Context } from './core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from './core/messages.ts'
 import { Role } from './core/slot-table.ts'
-import { CALL_TIMEOUT_MS } from './options.ts'
+import type { AckWaiters } from './replicas/ack-waiters.ts'
+import type { Replicas } from './replicas/replicas.ts'
+import { IN_SYNC_SPAN_MS } from './stream/sender.ts'
+import { CALL_TIMEOUT_MS, IN_SYNC_BEFORE_DELETE_MS } from './options.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
+
+export interface UnassignedCopyParts {
+  readonly streams: SlotStreams
+  readonly replicas: Pick<Replicas, 'inSyncForMs'>
+  readonly ackWaiters: Pick<AckWaiters, 'spans'>
+  /** Whether this member may take the slot over with its copy, and must therefore keep it. */
+  readonly isClaimed: (slot: number) => boolean
+}
 
 export class UnassignedCopies {
   /** Whether the last review has found any. */
@@ -19,21 +30,21 @@ export class UnassignedCopies {
   /** Calls `review` at the end of this turn. */
   readonly reviewSoon: () => void
   readonly #context: Context
-  readonly #streams: SlotStreams
-  readonly #isClaimed: (slot: number) => boolean
+  readonly #parts: UnassignedCopyParts
 
-  /** `isClaimed`: this member may take the slot over with its copy. */
-  constructor(context: Context, streams: SlotStreams, isClaimed: (slot: number) => boolean) {
+  constructor(context: Context, parts: UnassignedCopyParts) {
     this.#context = context
-    this.#streams = streams
-    this.#isClaimed = isClaimed
+    this.#parts = parts
     this.reviewSoon = coalesced(context.clock, 'soon', () => this.review())
+    context.calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) =>
+      this.#chooseDeletable(decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
+    )
   }
 
   /** O(slots). */
   review(): void {
     const { members, self, table, view } = this.#context
-    const endOf: RangeEnd = (from, to) => this.#streams.runEnd(from, view().ring.runEnd(from, to))
+    const endOf: RangeEnd = (from, to) => this.#parts.streams.runEnd(from, view().ring.runEnd(from, to))
     this.exist = false
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
@@ -47,14 +58,28 @@ export class UnassignedCopies {
     this.exist = true
     calls.call(owner, CallKind.MayDeleteCopy, encodeSlotSet(slots), CALL_TIMEOUT_MS, (_failure, body) => {
       for (const slot of body === null ? [] : decodeSlotSet(body)) {
-        if (this.#isUnassigned(slot) && !this.#isClaimed(slot)) this.#streams.discard(slot)
+        if (this.#isUnassigned(slot) && !this.#parts.isClaimed(slot)) this.#parts.streams.discard(slot)
       }
+    })
+  }
+
+  /** On the owner: selects the slots whose replicas are in sync and have acknowledged all writes. */
+  #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
+    const nowMs = this.#context.clock.now()
+    const deletable = new SlotSet()
+    for (const slot of slots) {
+      if (this.#context.table.isPrimary(slot) && this.#parts.replicas.inSyncForMs(slot, nowMs) >= 0) deletable.add(slot)
+    }
+    const wanted = this.#context.view().copyCount - 1
+    this.#parts.ackWaiters.spans([...deletable], wanted, IN_SYNC_SPAN_MS, IN_SYNC_BEFORE_DELETE_MS, (spansMs) => {
+      const replicas = spansMs?.filter((spanMs) => spanMs === IN_SYNC_SPAN_MS).length ?? 0
+      done(replicas >= wanted ? deletable : new SlotSet())
     })
   }
 
   #isUnassigned(slot: number): boolean {
     const { self, table, view } = this.#context
     if (table.term(slot) === null || !table.hasCopy(slot) || table.role(slot) !== Role.None) return false
-    return this.#streams.of(slot) === null && !view().isAssigned(slot, self().name)
+    return this.#parts.streams.of(slot) === null && !view().isAssigned(slot, self().name)
   }
 }

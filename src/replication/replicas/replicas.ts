@@ -83,6 +83,16 @@ export class Replicas {
     return this.#senders.values()
   }
 
+  get isAnyCongested(): boolean {
+    for (const sender of this.#senders.values()) if (sender.isCongested) return true
+    return false
+  }
+
+  get isAnyOverLimit(): boolean {
+    for (const sender of this.#senders.values()) if (sender.isOverLimit) return true
+    return false
+  }
+
   /** The latest `heardMs` of all live members. `-Infinity` if none has acknowledged anything. */
   heardMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY

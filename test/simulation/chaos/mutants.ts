@@ -95,7 +95,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'replicas keep the entries that their primary has evicted, so deleted keys return',
     rewrites: [
       {
-        file: 'replication/replication.ts',
+        file: 'replication/primary-writes.ts',
         find: 'this.#replicas.writeDrop(entry, slot)',
         replace: 'if (!evicted) this.#replicas.writeDrop(entry, slot)',
       },
@@ -128,14 +128,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',
     rewrites: [
       {
-        file: 'replication/replication.ts',
-        find: 'this.#replicas.inSyncForMs(slot, nowMs) >= 0',
+        file: 'replication/unassigned-copies.ts',
+        find: 'this.#parts.replicas.inSyncForMs(slot, nowMs) >= 0',
         replace: 'nowMs >= 0',
       },
       { file: 'replication/replicas/replicas.ts', find: '(isLast || !this.#assignedInSync(from))', replace: 'isLast' },
       // The replicas confirm that they are in sync, which alone would hide it.
       {
-        file: 'replication/replication.ts',
+        file: 'replication/unassigned-copies.ts',
         find: 'done(replicas >= wanted ? deletable : new SlotSet())',
         replace: 'done(deletable)',
       },
@@ -272,7 +272,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       'a primary keeps its minority term after the partition, and any returning member with a quorum term deposes it',
     rewrites: [
       {
-        file: 'replication/replication.ts',
+        file: 'replication/ownership/stability.ts',
         find: 'term.hasQuorum || nowMs - this.#minorityMs >= QUORUM_TERM_AFTER_MS',
         replace: 'term.hasQuorum',
       },
@@ -301,7 +301,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'with partition=refuse, a member that is cut off writes on while its successor does',
     rewrites: [
       {
-        file: 'replication/replication.ts',
+        file: 'replication/ownership/admission.ts',
         find: ' && !this.#lease.delays(slot)',
         replace: '',
       },

@@ -1,0 +1,61 @@
+/**
+ * Admission: decides whether this member executes a request for a slot, forwards it, or lets it
+ * wait.
+ *
+ * A member executes a request only if it is the primary of the slot, is not fenced (`fence.ts`),
+ * does not wait for a majority lease (`majority-lease.ts`), and no transaction has locked the slot.
+ * Every request passes these checks, so they allocate nothing.
+ */
+
+import type { Context } from '../core/context.ts'
+import type { SlotTable } from '../core/slot-table.ts'
+import type { Fence } from './fence.ts'
+import type { MajorityLease } from './majority-lease.ts'
+import type { OwnershipTransfer } from './transfer.ts'
+
+/** The member that serves a slot: this one, the name of another one, or `null` if none is known. */
+export type Route = 'here' | string | null
+
+export class Admission {
+  readonly #context: Context
+  readonly #table: SlotTable
+  readonly #fence: Fence
+  readonly #lease: MajorityLease
+  readonly #transfer: OwnershipTransfer
+
+  constructor(context: Context, fence: Fence, lease: MajorityLease, transfer: OwnershipTransfer) {
+    this.#context = context
+    this.#table = context.table
+    this.#fence = fence
+    this.#lease = lease
+    this.#transfer = transfer
+  }
+
+  /** Whether this member may execute requests for the slot now. */
+  executes(slot: number): boolean {
+    return this.#serves(slot) && !this.#table.lockedSlots.has(slot)
+  }
+
+  /** Whether this member may write to the slot now. A lock on the slot does not matter. */
+  acceptsWrites(slot: number): boolean {
+    return this.#serves(slot) && !this.#lease.refusesWrites
+  }
+
+  /** A request waits while the slot has no known primary, or is being transferred to this member. */
+  decide(slot: number): 'execute' | 'wait' | 'forward' {
+    if (this.executes(slot)) return 'execute'
+    return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
+  }
+
+  route(slot: number): Route {
+    const term = this.#table.term(slot)
+    if (term === null) return null
+    const self = this.#context.self()
+    if (term.name !== self.name) return this.#context.members.isGone(term.name, term.generation) ? null : term.name
+    return this.executes(slot) ? 'here' : null
+  }
+
+  #serves(slot: number): boolean {
+    return this.#table.isPrimary(slot) && !this.#fence.isFenced && !this.#lease.delays(slot)
+  }
+}

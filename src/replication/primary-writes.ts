@@ -1,0 +1,109 @@
+/**
+ * Primary writes: passes each change of an entry to the parts that must know of it. These are the
+ * streams to the replicas, the write log (`conflicts/write-log.ts`), the listeners for changes
+ * (`core/change-stream.ts`), and the check for memory pressure.
+ */
+
+import type { Delta } from '../model/delta.ts'
+import { type Entry, INVALIDATED } from '../model/entry.ts'
+import type { EntryHandle } from '../model/entry-handle.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { EventCode } from '../model/key-event.ts'
+import { KeySampler } from '../model/key-sampler.ts'
+import { isSharded, SLOT_COUNT, UNSHARDED_SLOT } from '../model/slot.ts'
+import type { WriteLog } from './conflicts/write-log.ts'
+import type { ChangeStream } from './core/change-stream.ts'
+import type { Context } from './core/context.ts'
+import type { ApplyResult } from './core/slot-store.ts'
+import { Role, type SlotTable } from './core/slot-table.ts'
+import type { MemoryPressure } from './memory/memory-pressure.ts'
+import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
+import type { Stability } from './ownership/stability.ts'
+import type { Replicas } from './replicas/replicas.ts'
+import type { SlotStreams } from './stream/slot-streams.ts'
+
+export interface PrimaryWriteParts {
+  readonly replicas: Replicas
+  readonly streams: SlotStreams
+  readonly pressure: MemoryPressure
+  readonly log: WriteLog
+  readonly stability: Stability
+  readonly routingTables: RoutingTableBroadcast
+}
+
+export class PrimaryWrites {
+  /** Samples the written keys, for the report of hot keys. */
+  readonly sampler: KeySampler = new KeySampler()
+  readonly #context: Context
+  readonly #parts: PrimaryWriteParts
+  readonly #table: SlotTable
+  readonly #changes: ChangeStream
+  readonly #replicas: Replicas
+
+  constructor(context: Context, parts: PrimaryWriteParts) {
+    this.#context = context
+    this.#parts = parts
+    this.#table = context.table
+    this.#changes = context.changes
+    this.#replicas = parts.replicas
+  }
+
+  /**
+   * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
+   * caller sets the version.
+   */
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+    this.sampler.note(entry.key, entry.keyStart, entry.keyEnd)
+    const result = this.#replicas.write(entry, slot, handle, delta)
+    if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)
+    if (this.#table.primaries < SLOT_COUNT) this.#parts.pressure.onWrite()
+    if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
+    return result
+  }
+
+  /** Adds a key to the write log. Also called for a write that has changed nothing. */
+  logWrite(key: Buffer, start: number, end: number, slot: number): void {
+    if (this.#parts.stability.mayBeDeposed) this.#parts.log.add(key, start, end, slot, this.#context.hybrid.last)
+  }
+
+  /** Applies a client's invalidation rule here, and later on the other members. */
+  invalidate(rule: InvalidationRule): void {
+    this.#parts.routingTables.invalidate(rule, true)
+    if (rule.scope !== 'database' || isSharded(rule.database)) return
+    // The flush of an unsharded database also travels in the stream, in order with the writes.
+    // Otherwise a replica would have to scan the whole slot for the entries that the flush covers.
+    for (const sender of this.#replicas.of(UNSHARDED_SLOT)) sender.write((frames) => frames.rule(rule))
+  }
+
+  /** Reports a read to the other copies, so that all copies agree on which entries are hot. */
+  onEntryRead(entry: Entry, slot: number, accessMark: number): void {
+    if (!this.#table.isPrimary(slot)) this.#parts.streams.of(slot)?.reportRead(entry)
+    else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark)
+  }
+
+  /** Called when the store has evicted or expired an entry. A primary has its replicas remove it. */
+  onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
+    if (!this.#table.isPrimary(slot)) return
+    if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
+      this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
+    this.#replicas.writeDrop(entry, slot)
+  }
+
+  /** Reports an entry that was invalidated by a tag, without a keyspace notification. */
+  onEntryInvalidated(entry: Entry, slot: number): void {
+    // A migrating slot counts too, because its transfer can be reverted without a listener's `reset`.
+    if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
+      this.#changes.report(entry, EventCode.PlainDelete)
+  }
+
+  /** Evicts an entry from all copies, because a deposed primary has written its key. */
+  evictConflict(entry: Entry, slot: number): void {
+    const { conflicted, store } = this.#context
+    // The lookup gives `entry` the size and the version of the stored entry.
+    if (!store.peek(entry.key, entry.keyStart, entry.keyEnd, entry, slot)) return
+    conflicted(entry)
+    if (this.#changes.isObserved) this.#changes.report(entry, EventCode.Evicted)
+    this.#replicas.writeDrop(entry, slot, true)
+    store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+  }
+}
