@@ -58,12 +58,12 @@ export class Ring {
    * The number of the slot's range. Slots with the same number have the same order. There are at
    * most 100 ranges for each name.
    */
-  pattern(slot: number): number {
+  rangeIndex(slot: number): number {
     return this.names.length === 0 ? 0 : (this.#orders.ranges.pointOf[slot] as number)
   }
 
   /** The end of a run of slots with the same order. */
-  runEnd(from: number, to: number): number {
+  rangeEnd(from: number, to: number): number {
     return this.names.length === 0 ? to : sameNumberUntil(this.#orders.ranges.pointOf, from, to)
   }
 
@@ -87,7 +87,7 @@ export class Ring {
 
   /** Computes the ranges now, so that the first read does not. */
   prepare(): void {
-    this.pattern(0)
+    this.rangeIndex(0)
   }
 
   get #orders(): Orders {

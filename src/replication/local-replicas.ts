@@ -236,7 +236,7 @@ export class LocalReplicas implements ReceiverEvents {
     const slots = SlotSet.of(checks.map(({ slot }) => slot))
     receiver.streamedSlots.addAll(slots)
     this.#compare(receiver, term, checks, fresh)
-    const others = filterRanges(slots, table.termRunEnd, (slot) => table.knownTerm(slot).name !== receiver.peer.name)
+    const others = filterRanges(slots, table.termRangeEnd, (slot) => table.knownTerm(slot).name !== receiver.peer.name)
     if (others.size > 0)
       calls.tell(receiver.peer.name, CallKind.Terms, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
     receiver.statusChanged()
@@ -392,7 +392,7 @@ export class LocalReplicas implements ReceiverEvents {
       return !members.isGone(term.name, term.generation)
     }
     const copies = table.inSyncSet().removeAll(table.primarySet())
-    const silent = filterRanges(copies, (from, to) => this.#streams.runEnd(from, to), isSilent)
+    const silent = filterRanges(copies, (from, to) => this.#streams.rangeEnd(from, to), isSilent)
     for (const slot of silent) table.markOutOfSync(slot)
     if (silent.size > 0) this.statusChanged()
   }

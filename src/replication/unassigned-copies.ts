@@ -10,10 +10,10 @@ import { SlotSet } from '../model/slot-set.ts'
 import type { Context } from './core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from './core/messages.ts'
 import { Role } from './core/slot-table.ts'
+import { CALL_TIMEOUT_MS, IN_SYNC_BEFORE_DELETE_MS } from './options.ts'
 import type { AckWaiters } from './replicas/ack-waiters.ts'
 import type { Replicas } from './replicas/replicas.ts'
 import { IN_SYNC_SPAN_MS } from './stream/sender.ts'
-import { CALL_TIMEOUT_MS, IN_SYNC_BEFORE_DELETE_MS } from './options.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
 
 export interface UnassignedCopyParts {
@@ -44,7 +44,7 @@ export class UnassignedCopies {
   /** O(slots). */
   review(): void {
     const { members, self, table, view } = this.#context
-    const endOf: RangeEnd = (from, to) => this.#parts.streams.runEnd(from, view().ring.runEnd(from, to))
+    const endOf: RangeEnd = (from, to) => this.#parts.streams.rangeEnd(from, view().ring.rangeEnd(from, to))
     this.exist = false
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue

@@ -132,14 +132,14 @@ test('rank is the inverse of at, and the number of names for an unknown one', ()
   }
 })
 
-test('slots with the same pattern have the same order', () => {
+test('slots with the same rangeIndex have the same order', () => {
   for (const count of [1, 3, 5]) {
     const ring = Ring.of(names(count))
     const patterns = new Map<number, string>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const of = order(ring, slot).join()
-      assert.is(patterns.get(ring.pattern(slot)) ?? of, of)
-      patterns.set(ring.pattern(slot), of)
+      assert.is(patterns.get(ring.rangeIndex(slot)) ?? of, of)
+      patterns.set(ring.rangeIndex(slot), of)
     }
     assert.ok(patterns.size <= 100 * count)
   }

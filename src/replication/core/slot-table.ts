@@ -127,15 +127,15 @@ export class SlotTable {
   }
 
   /** For runs with the same term. */
-  readonly termRunEnd: RangeEnd = (from, to) => sameUntil(this.#terms, from, to)
+  readonly termRangeEnd: RangeEnd = (from, to) => sameUntil(this.#terms, from, to)
 
   /** For runs with the same role. */
-  roleRunEnd(from: number, to: number): number {
+  roleRangeEnd(from: number, to: number): number {
     return sameNumberUntil(this.#roles, from, to)
   }
 
   /** For runs with the same `hasCopy` and `copyTerm`. */
-  copyRunEnd(from: number, to: number): number {
+  copyRangeEnd(from: number, to: number): number {
     return sameUntil(this.#copyTerms, from, sameNumberUntil(this.#hasCopy, from, to))
   }
 
@@ -308,7 +308,7 @@ export class SlotTable {
   /** Groups slots by their terms, which must be known. */
   byTerm(slots: SlotSet): Map<Term, SlotSet> {
     const groups = new Map<Term, SlotSet>()
-    forEachRange(slots, this.termRunEnd, (from, to) => addToGroup(groups, this.knownTerm(from), from, to))
+    forEachRange(slots, this.termRangeEnd, (from, to) => addToGroup(groups, this.knownTerm(from), from, to))
     return groups
   }
 

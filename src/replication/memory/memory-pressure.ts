@@ -194,7 +194,7 @@ export class MemoryPressure {
     this.#yielding = new SlotSet()
     this.#evictable.clear()
     const endOf: RangeEnd = (from, to) =>
-      discards.slots.sameUntil(from, streams.runEnd(from, view().fullRing.runEnd(from, to)))
+      discards.slots.sameUntil(from, streams.rangeEnd(from, view().fullRing.rangeEnd(from, to)))
     // A store with much free memory needs no numbers.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRange(slots.removeAll(table.activeSlots), endOf, (from, to) => {

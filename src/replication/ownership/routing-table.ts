@@ -173,7 +173,7 @@ export class RoutingTableBroadcast {
   /** The slots whose term is new. A new owner's confirmation of a transfer counts as new. */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context
-    const news = filterRanges(slots, table.termRunEnd, (slot) => table.term(slot) !== term)
+    const news = filterRanges(slots, table.termRangeEnd, (slot) => table.term(slot) !== term)
     return news.addAll(table.activeSlots.copy().retainAll(slots))
   }
 

@@ -129,7 +129,7 @@ export class OwnershipTransfer {
     const slots = table.primarySet()
     // Clients keep their connections to this primary for days, and a move would forward them all.
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
-    forEachRange(slots, this.#replicas.runEnd, (from, to) => {
+    forEachRange(slots, this.#replicas.rangeEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
       if (target !== undefined) addToGroup(returns, target, from, to)
     })

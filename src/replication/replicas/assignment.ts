@@ -2,7 +2,7 @@
  * Replica assignment: which members should have copies of a slot, for this member as its primary.
  *
  * The result depends only on the preference order of the slot, which a range of slots shares. It
- * is therefore computed once for each range (`Ring.pattern`), and again after the view, the
+ * is therefore computed once for each range (`Ring.rangeIndex`), and again after the view, the
  * connections or the sets of silent and unreachable members have changed.
  */
 import type { ClusterView } from '../../placement/index.ts'
@@ -27,7 +27,7 @@ export class AssignmentCache {
   #unreachable: ReadonlySet<string> = new Set()
   /** The unreachable and the silent members, once they are needed. */
   #cutOff: ReadonlySet<string> | null = null
-  /** By pattern. */
+  /** By rangeIndex. */
   readonly #assignments = new Map<number, Assignment>()
 
   constructor(context: Pick<Context, 'self' | 'view'>, senders: ReadonlyMap<string, ReplicationSender>) {
@@ -54,11 +54,11 @@ export class AssignmentCache {
       this.#view = view
       this.#assignments.clear()
     }
-    const pattern = view.ring.pattern(slot)
-    return this.#assignments.get(pattern) ?? this.#find(view, slot, pattern)
+    const rangeIndex = view.ring.rangeIndex(slot)
+    return this.#assignments.get(rangeIndex) ?? this.#find(view, slot, rangeIndex)
   }
 
-  #find(view: ClusterView, slot: number, pattern: number): Assignment {
+  #find(view: ClusterView, slot: number, rangeIndex: number): Assignment {
     const self = this.#context.self().name
     const assigned = view.assignedMembers(slot, this.#unreachable)
     const others = assigned.filter((name) => name !== self)
@@ -78,7 +78,7 @@ export class AssignmentCache {
       isFullyAssigned: assigned.length >= view.copyCount && heard.length === others.length,
       preferredOwner: view.firstAvailable(slot, () => true),
     }
-    this.#assignments.set(pattern, assignment)
+    this.#assignments.set(rangeIndex, assignment)
     return assignment
   }
 

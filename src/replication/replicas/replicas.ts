@@ -251,9 +251,9 @@ export class Replicas {
   }
 
   /** For runs with the same assignment and the same replicas in the same states. */
-  readonly runEnd: RangeEnd = (from, to) => {
-    let end = sameUntil(this.#bySlot, from, this.#context.view().ring.runEnd(from, to))
-    for (const sender of this.of(from)) end = sender.runEnd(from, end)
+  readonly rangeEnd: RangeEnd = (from, to) => {
+    let end = sameUntil(this.#bySlot, from, this.#context.view().ring.rangeEnd(from, to))
+    for (const sender of this.of(from)) end = sender.rangeEnd(from, end)
     return end
   }
 
@@ -340,7 +340,7 @@ export class Replicas {
 
   #findInSync(nowMs: number): void {
     const sinceMs = this.#inSyncSinceMs
-    const endOf: RangeEnd = (from, to) => sameNumberUntil(sinceMs, from, this.runEnd(from, to))
+    const endOf: RangeEnd = (from, to) => sameNumberUntil(sinceMs, from, this.rangeEnd(from, to))
     forEachRange(this.#context.table.primarySet(), endOf, (from, to) => {
       if (!this.#assignedInSync(from)) sinceMs.fill(-1, from, to)
       else if (sinceMs[from] === -1) {
@@ -398,7 +398,7 @@ export class Replicas {
     const follow = new Map<ReplicationSender, SlotSet>()
     const unfollow = new Map<ReplicationSender, SlotSet>()
     const former = fresh?.from !== undefined && view().replicas > 0 ? this.sender(fresh.from) : undefined
-    forEachRange(table.primarySet().retainAll(slots), this.runEnd, (from, to) => {
+    forEachRange(table.primarySet().retainAll(slots), this.rangeEnd, (from, to) => {
       let { replicas } = this.#assignments.of(from)
       if (former !== undefined && !replicas.includes(former)) replicas = [...replicas, former]
       for (const sender of replicas)
@@ -447,7 +447,7 @@ export class Replicas {
   #advance(sender: ReplicationSender, snapshots: Snapshots, nowMs: number): void {
     this.#writeInSync(sender, SlotSet.of(snapshots.takeFinished()))
     const compared = new SlotSet()
-    forEachRange(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.runEnd, (from, to) => {
+    forEachRange(this.#context.table.primarySet().retainAll(sender.incompleteSlots), this.rangeEnd, (from, to) => {
       if (!sender.hasReadStateFrame(from)) return
       const state = sender.state(from)
       if (state === ReplicaState.Streaming) {

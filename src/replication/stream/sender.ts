@@ -287,20 +287,20 @@ export class ReplicationSender {
     return this.#states[slot] as ReplicaState
   }
 
-  readonly #stateRunEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
+  readonly #stateRangeEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
 
   /** For runs with the same `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. */
-  readonly runEnd: RangeEnd = (from, to) => {
-    const end = this.#stateRunEnd(from, this.sinceMs.runEnd(from, to))
-    return this.#stateFrameSequence.runEnd(from, this.#failedSnapshots.runEnd(from, end))
+  readonly rangeEnd: RangeEnd = (from, to) => {
+    const end = this.#stateRangeEnd(from, this.sinceMs.rangeEnd(from, to))
+    return this.#stateFrameSequence.rangeEnd(from, this.#failedSnapshots.rangeEnd(from, end))
   }
 
   /** The change must be one of `NEXT_STATES`. */
   setState(slot: number, state: ReplicaState): void {
-    this.#setRun(slot, slot + 1, state)
+    this.#setRange(slot, slot + 1, state)
   }
 
-  #setRun(from: number, to: number, state: ReplicaState): void {
+  #setRange(from: number, to: number, state: ReplicaState): void {
     const before = this.state(from)
     if (state !== ReplicaState.NotReplicated && !NEXT_STATES[before].includes(state)) {
       const names = Object.keys(ReplicaState)
@@ -337,7 +337,7 @@ export class ReplicationSender {
 
   /** `setState` for many slots. */
   setStates(slots: SlotSet, state: ReplicaState): void {
-    forEachRange(slots, this.#stateRunEnd, (from, to) => this.#setRun(from, to, state))
+    forEachRange(slots, this.#stateRangeEnd, (from, to) => this.#setRange(from, to, state))
   }
 
   /** The replica has declined a snapshot, or is not in sync after it. */
@@ -367,7 +367,7 @@ export class ReplicationSender {
 
   /** The next frame is about the state of these slots. */
   noteStateFrame(slots: SlotSet): void {
-    forEachRange(slots, this.#stateRunEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
+    forEachRange(slots, this.#stateRangeEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
   }
 
   /** Whether the replica has acknowledged the last frame about the slot's state. */
@@ -637,7 +637,7 @@ export class ReplicationSender {
 
   /** The slots whose state frame the replica had read when it sent this report. */
   #reported(slots: SlotSet, sequence: number): SlotSet {
-    return filterRanges(slots, this.runEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
+    return filterRanges(slots, this.rangeEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
   }
 
   #pump(): void {

@@ -27,7 +27,7 @@ export class SlotNumbers {
   }
 
   /** For runs with the same number. A run ends with its page. */
-  runEnd(from: number, to: number): number {
+  rangeEnd(from: number, to: number): number {
     const start = from - (from % PAGE_SLOTS)
     const end = Math.min(to, start + PAGE_SLOTS)
     const page = this.#pages.get(from >> PAGE_BITS)

@@ -95,9 +95,9 @@ export class SlotStreams {
   }
 
   /** For runs with the same term, role, copy, stream and time of transfer. */
-  runEnd(from: number, to: number): number {
+  rangeEnd(from: number, to: number): number {
     const { table } = this.#context
-    const end = table.roleRunEnd(from, table.copyRunEnd(from, table.termRunEnd(from, to)))
+    const end = table.roleRangeEnd(from, table.copyRangeEnd(from, table.termRangeEnd(from, to)))
     return sameNumberUntil(this.#transferredMs, from, sameUntil(this.#streams, from, end))
   }
 
