@@ -19,7 +19,7 @@ export interface Context {
   readonly list: MemberList
   readonly awareness: Awareness
   /** Runs `fn` as a turn of this member, or not at all after it is closed. */
-  readonly turn: (fn: () => void) => void
+  readonly handleEvent: (fn: () => void) => void
   /** Runs `fn` as a turn of this member after `ms`, unless it is closed by then. */
   readonly later: (ms: number, fn: () => void) => Timer
 }

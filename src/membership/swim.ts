@@ -101,7 +101,7 @@ export class Swim {
   /** Whether a push/pull with any member has succeeded. Stays true. */
   joined = false
   #announcements = 0
-  #lastTurnMs = 0
+  #lastEventMs = 0
   #publishDue = false
   /** Called when the leave messages were sent. */
   readonly #left: (() => void)[] = []
@@ -127,7 +127,7 @@ export class Swim {
       own: new OwnRecord(self, randomBelow(random, 2 ** 32)),
       list: new MemberList(random),
       awareness: new Awareness(),
-      turn: (fn) => this.#turn(fn),
+      handleEvent: (fn) => this.#handleEvent(fn),
       later: (ms, fn) => this.#later(ms, fn),
     }
     this.#context = context
@@ -161,15 +161,15 @@ export class Swim {
     this.#phase = 'running'
     const { awareness, clock, list, own, packets } = this.#context
     const { random } = this.#parts
-    this.#lastTurnMs = clock.now()
-    packets.onPacket((packet, from) => this.#turn(() => this.#receivePacket(packet, from)))
+    this.#lastEventMs = clock.now()
+    packets.onPacket((packet, from) => this.#handleEvent(() => this.#receivePacket(packet, from)))
     this.#exchanger.listen()
     this.#gossiper.spread(own.record)
     this.#publish()
     this.#every(
       0,
       () => untilNext(clock, GOSSIP_INTERVAL_MS),
-      () => this.#gossipTurn(),
+      () => this.#gossipTick(),
     )
     this.#every(
       random.next() * PROBE_INTERVAL_MS,
@@ -331,12 +331,12 @@ export class Swim {
   /**
    * Runs every event of this member. After a pause, expired timers are no evidence against others.
    */
-  #turn(fn: () => void): void {
+  #handleEvent(fn: () => void): void {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
     const { awareness, clock, logger } = this.#context
     const nowMs = clock.now()
-    const gapMs = nowMs - this.#lastTurnMs
-    this.#lastTurnMs = nowMs
+    const gapMs = nowMs - this.#lastEventMs
+    this.#lastEventMs = nowMs
     // Gossip rounds cause a turn in each interval.
     awareness.observeLag(gapMs - GOSSIP_INTERVAL_MS)
     if (gapMs > PAUSE_MS) {
@@ -350,7 +350,7 @@ export class Swim {
   #later(ms: number, fn: () => void): Timer {
     const timer = this.#context.clock.after(ms, () => {
       this.#timers.delete(timer)
-      this.#turn(fn)
+      this.#handleEvent(fn)
     })
     this.#timers.add(timer)
     return {
@@ -368,7 +368,7 @@ export class Swim {
     })
   }
 
-  #gossipTurn(): void {
+  #gossipTick(): void {
     // Sent once and directly, so that a live member can refute it.
     for (const dead of this.#states.declareDead()) this.#sendRecord(dead, dead)
     this.#gossiper.round()

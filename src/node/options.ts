@@ -46,7 +46,7 @@ export const PATH_CHECK_MS = 5_000
 /** How long the others have to confirm a death, and the pause before they are asked again. */
 export const CONFIRM_DEATH_MS = 500
 /** How long a member has to change a label before the next one tries it. */
-export const LABEL_TURN_MS = 1_000
+export const LABEL_TIMEOUT_MS = 1_000
 /** Time between two requests for the same change. */
 export const LABEL_RETRY_MS = 2_000
 

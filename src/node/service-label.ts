@@ -22,7 +22,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { CallKind } from '../model/call-kind.ts'
 import type { Relay } from '../transport/relay.ts'
-import { CONFIRM_DEATH_MS, LABEL_RETRY_MS, LABEL_TURN_MS } from './options.ts'
+import { CONFIRM_DEATH_MS, LABEL_RETRY_MS, LABEL_TIMEOUT_MS } from './options.ts'
 
 export interface ServiceLabelParts {
   readonly clock: Clock
@@ -139,7 +139,7 @@ export class ServiceLabel {
     const self = this.#parts.membership.self().name
     if (pod.name === self) return 0
     const earlier = this.#alive().filter(({ name }) => name < self).length
-    return (earlier + (death === null ? 2 : 0)) * LABEL_TURN_MS
+    return (earlier + (death === null ? 2 : 0)) * LABEL_TIMEOUT_MS
   }
 
   #attempt(task: Task): void {

@@ -225,7 +225,7 @@ export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
 /** How long a candidate leaves a slot to a better copy before it asks again. */
 export const YIELD_TO_BETTER_COPY_MS = 500
 /** A better candidate that does not take over is passed after this time. */
-export const TURN_MS = 10_000
+export const CANDIDATE_TIMEOUT_MS = 10_000
 /** Delay before a member in a minority takes over slots, so that a majority can respond. */
 export const MINORITY_WAIT_MS = 5000
 /**

@@ -42,9 +42,9 @@ export class Exchanger {
   }
 
   listen(): void {
-    const { codec, exchanges, list, own, turn } = this.#context
+    const { codec, exchanges, list, own, handleEvent } = this.#context
     exchanges.onExchange((message, from, respond) => {
-      turn(() => {
+      handleEvent(() => {
         const asked = this.#decode(message, from)
         // The other member rejects this response, and so it learns of the difference, too.
         if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
@@ -81,10 +81,10 @@ export class Exchanger {
 
   /** Asks for the protocol versions at an address. A response with other versions is refused. */
   checkVersion(to: Address): void {
-    const { codec, exchanges, own, turn } = this.#context
+    const { codec, exchanges, own, handleEvent } = this.#context
     const check = codec.encodeVersionCheck({ type: 'ping', sequence: 0, target: own.record, source: own.record })
     exchanges.exchange(to, check, EXCHANGE_TIMEOUT_MS, (_error, response) => {
-      if (response !== null) turn(() => this.#decode(response, to))
+      if (response !== null) handleEvent(() => this.#decode(response, to))
     })
   }
 
@@ -133,9 +133,9 @@ export class Exchanger {
     timeoutMs: number,
     done: (response: ExchangeMessage | null, error: Error | null) => void,
   ): void {
-    const { codec, exchanges, turn } = this.#context
+    const { codec, exchanges, handleEvent } = this.#context
     exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (error, response) => {
-      turn(() => {
+      handleEvent(() => {
         const decoded = response === null ? null : this.#decode(response, to)
         done(decoded === 'sharding' ? null : decoded, error)
       })

@@ -7,7 +7,7 @@
  * 2. The member with the best copy takes over (`copy-choice.ts`), and begins a new history with
  * that copy alone. Without any copy, the preference order decides, and the slot starts empty. The
  * other candidates wait `YIELD_TO_BETTER_COPY_MS` and ask again. A candidate that does not take its
- * slots delays the next one by `TURN_MS`.
+ * slots delays the next one by `CANDIDATE_TIMEOUT_MS`.
  *
  * A slot without any term is taken only when every expected member has responded, or is known not
  * to run. After `startWaitMs` the candidate continues without them, under a minority term.
@@ -37,12 +37,12 @@ import { addToGroup } from '../core/slot-table.ts'
 import type { Volume } from '../core/volume.ts'
 import {
   CALL_TIMEOUT_MS,
+  CANDIDATE_TIMEOUT_MS,
   IDLE_TRANSFER_MS,
   MAX_ROUND_MS,
   MAX_TAKEN_SLOTS,
   MINORITY_WAIT_MS,
   RETRY_MS,
-  TURN_MS,
   YIELD_TO_BETTER_COPY_MS,
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
@@ -414,8 +414,9 @@ export class Failover {
     if (!sameProcess(known, self())) {
       if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
       const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
-      const turns = Math.floor(yieldedMs / TURN_MS)
-      if (rank < 0 ? hasLiveOwner || this.#hasPredecessors(slot, round, offers, turns) : rank > turns) return 'better'
+      const timeouts = Math.floor(yieldedMs / CANDIDATE_TIMEOUT_MS)
+      if (rank < 0 ? hasLiveOwner || this.#hasPredecessors(slot, round, offers, timeouts) : rank > timeouts)
+        return 'better'
     }
     const copy = rank < 0 ? null : own
     const isLost = rank !== 0 || !isWhole
@@ -434,19 +435,19 @@ export class Failover {
     return view.isAvailable(a) === view.isAvailable(b) ? view.ring.precedes(slot, a, b) : view.isAvailable(a)
   }
 
-  /** Whether more than `turns` candidates come before this member, which has no usable copy. */
-  #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], turns: number): boolean {
+  /** Whether more than `timeouts` candidates come before this member, which has no usable copy. */
+  #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], timeouts: number): boolean {
     const { self, view } = this.#context
     const { ring } = view()
     const isBefore = (name: string): boolean =>
       round.responses.has(name) && this.#precedes(slot, name, self().name) && offers.every((one) => one.name !== name)
     let count = offers.length
-    for (let rank = 0; rank < ring.names.length && count <= turns; rank++) {
+    for (let rank = 0; rank < ring.names.length && count <= timeouts; rank++) {
       const name = ring.at(slot, rank)
       if (name === self().name && view().isAvailable(name)) break
       if (isBefore(name)) count++
     }
-    return count > turns
+    return count > timeouts
   }
 
   /**

@@ -242,7 +242,7 @@ export class OwnershipTransfer {
       sender.backlogBytes > (this.#context.leaving() ? MAX_LEAVING_BACKLOG_BYTES : MAX_OFFER_BACKLOG_BYTES)
     )
       return
-    if (!this.#takeTurn(slots)) {
+    if (!this.#reserveBatch(slots)) {
       this.#delayed.set(target, { slots, earlier })
       return
     }
@@ -257,7 +257,7 @@ export class OwnershipTransfer {
   }
 
   /** Whether the pace allows a batch of these slots before the next tick. Counts it, if so. */
-  #takeTurn(slots: SlotSet): boolean {
+  #reserveBatch(slots: SlotSet): boolean {
     const nowMs = this.#context.clock.now()
     if (this.#isPaced && this.#pacedUntilMs >= nowMs + TICK_MS) return false
     const batchMs = Math.min(slots.size, TRANSFER_BATCH_SLOTS) * TRANSFER_SLOT_MS

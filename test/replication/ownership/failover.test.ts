@@ -10,7 +10,7 @@ import type { Context } from '../../../src/replication/core/context.ts'
 import { type Copy, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
-import { MAX_TAKEN_SLOTS, MINORITY_WAIT_MS, TICK_MS, TURN_MS } from '../../../src/replication/options.ts'
+import { CANDIDATE_TIMEOUT_MS, MAX_TAKEN_SLOTS, MINORITY_WAIT_MS, TICK_MS } from '../../../src/replication/options.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { LostSlots } from '../../../src/replication/ownership/lost-slots.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -127,7 +127,7 @@ test('the furthest copy takes over at once, and its history forks at its positio
 
 test('the candidate yields to a further copy for one turn, and the slot then counts as lost', () => {
   const scene = new Scene({ own: copyAt(11), third: copyAt(10) })
-  assert.is(scene.after(TURN_MS - 1000), 'nothing')
+  assert.is(scene.after(CANDIDATE_TIMEOUT_MS - 1000), 'nothing')
   assert.equal([scene.after(2000), scene.lostSlots.lostTotal], ['its copy', 1])
 })
 
@@ -138,7 +138,7 @@ test('a copy of a replaced history is discarded if entries may be evicted, and u
     ['noeviction', 'its copy'],
   ] as const) {
     const scene = new Scene({ own: copyAt(6000), known, policy })
-    assert.equal([scene.after(TURN_MS + 1000), scene.lostSlots.lostTotal], [served, 1])
+    assert.equal([scene.after(CANDIDATE_TIMEOUT_MS + 1000), scene.lostSlots.lostTotal], [served, 1])
   }
 })
 
@@ -172,7 +172,7 @@ test('with `refuse`, such a slot waits until the better copy cannot return, or a
   const ends = [(scene: Scene) => assert.is(scene.failover.force(), 1), (scene: Scene) => (scene.mayReturn = false)]
   for (const end of ends) {
     const scene = new Scene({ own: copyAt(10, { isComplete: false }), policy: 'noeviction', partition: 'refuse' })
-    assert.is(scene.after(2 * TURN_MS), 'nothing')
+    assert.is(scene.after(2 * CANDIDATE_TIMEOUT_MS), 'nothing')
     end(scene)
     assert.equal([scene.after(1000), scene.term.isProvisional], ['its copy', false])
   }
@@ -195,9 +195,12 @@ test('a copy from a volume is served only if it is shown to be current, or all m
   assert.is(Object.assign(restored(60_000), { mayReturn: false }).after(TICK_MS), 'its copy')
   assert.is(Object.assign(restored(1000), { present: ['me'] }).after(START_WAIT_MS + 1000), 'an empty slot')
   const old = restored(60_000)
-  assert.equal([old.after(START_WAIT_MS - TICK_MS), old.after(TURN_MS + 2000)], ['nothing', 'an empty slot'])
+  assert.equal(
+    [old.after(START_WAIT_MS - TICK_MS), old.after(CANDIDATE_TIMEOUT_MS + 2000)],
+    ['nothing', 'an empty slot'],
+  )
   const kept = restored(60_000, 'noeviction')
-  assert.is(kept.after(2 * TURN_MS), 'nothing')
+  assert.is(kept.after(2 * CANDIDATE_TIMEOUT_MS), 'nothing')
   kept.failover.force()
   assert.is(kept.after(1000), 'its copy')
 })
