@@ -279,7 +279,7 @@ export class Node {
           this.#store,
           this.#removed,
           key,
-          this.#replication.lostMs(slotOf(key, 0, key.length)),
+          this.#replication.lostStampMs(slotOf(key, 0, key.length)),
           this.#hybrid.physicalMs(),
           this.#hybrid.leadMs,
         ),

@@ -27,7 +27,7 @@ export interface History extends Stamp {
    * A copy of a higher rank replaces this history if it is further than this time, in ms since
    * 1970. It is the fork, except that a provisional history goes back to its last complete copy.
    */
-  readonly baseMs: number
+  readonly baseStampMs: number
 }
 
 export interface Term extends Stamp {
@@ -102,7 +102,7 @@ export function encodeTerm(writer: ByteWriter, term: Term): void {
   const flags = (term.hasQuorum ? HAS_QUORUM : 0) | (term.isProvisional ? IS_PROVISIONAL : 0)
   encodeStamp(writer, term).u48(term.generation).u8(flags).text(term.name)
   encodeProcess(writer, term.from ?? null)
-  encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseMs)
+  encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseStampMs)
   encodeProcess(writer, history.source)
 }
 
@@ -121,7 +121,7 @@ export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
   const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
   const [began, founder, fork] = [decodeStamp(reader), reader.text(), decodeStamp(reader)]
-  const history = { ...began, founder, fork, baseMs: reader.u48(), source: decodeProcess(reader) }
+  const history = { ...began, founder, fork, baseStampMs: reader.u48(), source: decodeProcess(reader) }
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }

@@ -27,24 +27,24 @@ import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { SlotTable } from './core/slot-table.ts'
 import { Volume } from './core/volume.ts'
+import { Lifecycle } from './lifecycle.ts'
 import { LocalReplicas } from './local-replicas.ts'
 import { Evictions } from './memory/evictions.ts'
 import { MemoryPressure } from './memory/memory-pressure.ts'
-import { Lifecycle } from './lifecycle.ts'
 import { Admission, type Route } from './ownership/admission.ts'
-import { Stability } from './ownership/stability.ts'
-import { StepDown } from './ownership/step-down.ts'
-import { PrimaryWrites } from './primary-writes.ts'
-import { Scheduler } from './scheduler.ts'
 import { Failover } from './ownership/failover.ts'
 import { Fence } from './ownership/fence.ts'
 import { LostSlots } from './ownership/lost-slots.ts'
 import { MajorityLease } from './ownership/majority-lease.ts'
 import { type PeerRoutes, RoutingTableBroadcast } from './ownership/routing-table.ts'
+import { Stability } from './ownership/stability.ts'
+import { StepDown } from './ownership/step-down.ts'
 import { OwnershipTransfer } from './ownership/transfer.ts'
+import { PrimaryWrites } from './primary-writes.ts'
 import { AckWaiters } from './replicas/ack-waiters.ts'
 import { Replicas } from './replicas/replicas.ts'
 import { ReplicationInfo } from './replication-info.ts'
+import { Scheduler } from './scheduler.ts'
 import { StreamInbox } from './stream/inbox.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
@@ -189,7 +189,25 @@ export class Replication {
     const { log } = conflicts
     this.#primaryWrites = new PrimaryWrites(context, { replicas, streams, pressure, log, stability, routingTables })
     this.writes = this.#primaryWrites.sampler
-    this.#scheduler = new Scheduler(context, { conflicts, failover, fence, lease, lifecycle, localReplicas: this.#localReplicas, pressure, replicas, stability, tagRules: this.#tagRules, transfer, unassigned, volume }, wake)
+    this.#scheduler = new Scheduler(
+      context,
+      {
+        conflicts,
+        failover,
+        fence,
+        lease,
+        lifecycle,
+        localReplicas: this.#localReplicas,
+        pressure,
+        replicas,
+        stability,
+        tagRules: this.#tagRules,
+        transfer,
+        unassigned,
+        volume,
+      },
+      wake,
+    )
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
     options.calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
   }
@@ -393,8 +411,8 @@ export class Replication {
   }
 
   /** When the slot was last taken over without a complete copy, in ms since 1970, or 0. */
-  lostMs(slot: number): number {
-    return this.#lostSlots.lostMs(slot)
+  lostStampMs(slot: number): number {
+    return this.#lostSlots.lostStampMs(slot)
   }
 
   isInSync(slot: number): boolean {

@@ -4,16 +4,21 @@ import type { Term } from '../../src/placement/index.ts'
 /** A term that begins a history of its own with an empty slot. */
 export function term(name: string, ms: number, hasQuorum: boolean = true, generation: number = 1): Term {
   const stamp = { ms, counter: 0 }
-  const history = { ...stamp, founder: name, source: null, fork: stamp, baseMs: stamp.ms }
+  const history = { ...stamp, founder: name, source: null, fork: stamp, baseStampMs: stamp.ms }
   return { ...stamp, name, generation, hasQuorum, isProvisional: false, history }
 }
 
-/** `first`, as the term of a failover with a copy that has followed `source` until `forkMs`. */
-export function forked(first: Term, source: Term, forkMs: number): Term {
+/** `first`, as the term of a failover with a copy that has followed `source` until `forkStampMs`. */
+export function forked(first: Term, source: Term, forkStampMs: number): Term {
   const { name, generation } = source
   return {
     ...first,
-    history: { ...first.history, source: { name, generation }, fork: { ms: forkMs, counter: 0 }, baseMs: forkMs },
+    history: {
+      ...first.history,
+      source: { name, generation },
+      fork: { ms: forkStampMs, counter: 0 },
+      baseStampMs: forkStampMs,
+    },
   }
 }
 

@@ -38,17 +38,17 @@ export interface ConflictParts {
   readonly takeBack: (slots: SlotSet) => void
 }
 
-/** A deposed primary asks whether `term` has had writes since `forkMs`, in ms since 1970. */
+/** A deposed primary asks whether `term` has had writes since `forkStampMs`, in ms since 1970. */
 interface Claim {
   readonly term: Term
-  readonly forkMs: number
+  readonly forkStampMs: number
 }
 
 /** What one call says about one slot. */
 interface Part {
   readonly slot: number
   /** 0 without a claim. */
-  readonly forkMs: number
+  readonly forkStampMs: number
   readonly keys: readonly Buffer[] | 'all'
 }
 
@@ -60,7 +60,7 @@ export class Conflicts {
   readonly #context: Context
   readonly #parts: ConflictParts
   /** No other history can lack the writes before this time, in ms since 1970. */
-  #sharedMs = 0
+  #sharedStampMs = 0
   /** By slot with a new history: from which stamp on it may lack writes. Until the turn ends. */
   readonly #forks = new Map<number, Stamp>()
   /** By slot: the keys that its owner has not confirmed. */
@@ -97,8 +97,8 @@ export class Conflicts {
     const quorum = this.#context.view().quorum()
     if (isCalm || quorum !== 'most') this.#wasHalf = quorum === 'half'
     if (isCalm && this.#forks.size === 0) {
-      this.#sharedMs = this.#context.hybrid.stampMs() - SHARED_AFTER_MS
-      this.log.trim(this.#sharedMs)
+      this.#sharedStampMs = this.#context.hybrid.stampMs() - SHARED_AFTER_MS
+      this.log.trim(this.#sharedStampMs)
     }
     this.#send()
   }
@@ -109,16 +109,17 @@ export class Conflicts {
     // The slot returns to the history that this member has written to.
     if (sameHistory(table.copyTerm(slot) ?? before, term)) return
     const isDirect = sameProcess(term.history.source, before)
-    const shared = { ms: this.#sharedMs, counter: 0 }
+    const shared = { ms: this.#sharedStampMs, counter: 0 }
     const fork = isDirect ? laterStamp(term.history.fork, shared) : shared
-    const writtenMs = this.log.writtenMs(slot)
-    if (writtenMs === 0 || writtenMs < fork.ms) return
+    const writtenStampMs = this.log.writtenStampMs(slot)
+    if (writtenStampMs === 0 || writtenStampMs < fork.ms) return
     const earlier = this.#forks.get(slot)
     if (earlier === undefined || compareStamps(fork, earlier) < 0) this.#forks.set(slot, fork)
     this.#collectSoon()
     if (!this.#wasHalf || partition === 'refuse' || !table.isPrimary(slot) || before.isProvisional) return
-    if (isDirect) this.#claims.set(slot, { term, forkMs: fork.ms })
-    else if (sameProcess(before.history.source, term)) this.#claims.set(slot, { term, forkMs: before.history.fork.ms })
+    if (isDirect) this.#claims.set(slot, { term, forkStampMs: fork.ms })
+    else if (sameProcess(before.history.source, term))
+      this.#claims.set(slot, { term, forkStampMs: before.history.fork.ms })
   }
 
   /**
@@ -128,7 +129,7 @@ export class Conflicts {
    */
   onLateRule(rule: InvalidationRule, isRequest: boolean): void {
     const { store, table } = this.#context
-    if (store.highestStamp.ms <= rule.ms || rule.ms < this.#sharedMs) return
+    if (store.highestStamp.ms <= rule.ms || rule.ms < this.#sharedStampMs) return
     const isCovered = (entry: Entry): boolean =>
       rule.scope === 'database'
         ? databaseOf(entry.key, entry.keyStart) === rule.database
@@ -199,8 +200,8 @@ export class Conflicts {
         count++
         bytes += key.length
       }
-      const forkMs = this.isClaimed(slot) ? (this.#claims.get(slot) as Claim).forkMs : 0
-      parts.push({ slot, forkMs, keys: unsent === 'all' ? unsent : keys })
+      const forkStampMs = this.isClaimed(slot) ? (this.#claims.get(slot) as Claim).forkStampMs : 0
+      parts.push({ slot, forkStampMs, keys: unsent === 'all' ? unsent : keys })
     }
     return parts
   }
@@ -229,9 +230,9 @@ export class Conflicts {
     const { hybrid, logger, store, table } = this.#context
     const [applied, idle] = [new SlotSet(), new SlotSet()]
     const counts = { evicted: -this.evictedTotal, dropped: -this.droppedTotal, wholeSlots: 0 }
-    for (const { slot, forkMs, keys } of decodeParts(body)) {
+    for (const { slot, forkStampMs, keys } of decodeParts(body)) {
       if (!table.isPrimary(slot)) continue
-      if (this.log.writtenMs(slot) < forkMs) {
+      if (this.log.writtenStampMs(slot) < forkStampMs) {
         idle.add(slot)
         continue
       }
@@ -291,8 +292,8 @@ const ALL_KEYS = 0xffff
 /** Each part: u16 slot | u48 fork | u16 number of keys | the keys as blocks. */
 function encodeParts(parts: readonly Part[]): Buffer {
   const writer = new ByteWriter(1024)
-  for (const { slot, forkMs, keys } of parts) {
-    writer.u16(slot).u48(forkMs)
+  for (const { slot, forkStampMs, keys } of parts) {
+    writer.u16(slot).u48(forkStampMs)
     writer.u16(keys === 'all' ? ALL_KEYS : keys.length)
     if (keys !== 'all') for (const key of keys) writer.block(key)
   }
@@ -303,9 +304,9 @@ function encodeParts(parts: readonly Part[]): Buffer {
 function decodeParts(body: Buffer): Part[] {
   const parts: Part[] = []
   for (const reader = new ByteReader(body); reader.remaining > 0; ) {
-    const [slot, forkMs, count] = [reader.u16() % SLOT_COUNT, reader.u48(), reader.u16()]
+    const [slot, forkStampMs, count] = [reader.u16() % SLOT_COUNT, reader.u48(), reader.u16()]
     const keys = count === ALL_KEYS ? 'all' : Array.from({ length: count }, () => reader.block(MAX_KEY_BYTES))
-    parts.push({ slot, forkMs, keys })
+    parts.push({ slot, forkStampMs, keys })
   }
   return parts
 }

@@ -21,7 +21,7 @@ const UNACKNOWLEDGED = 0x8000
 interface Chunk {
   readonly records: ByteWriter
   /** The milliseconds of its highest stamp. */
-  lastMs: number
+  lastStampMs: number
 }
 
 /** The keys of one slot, as latin1, or `all` if the log no longer has some of them. */
@@ -30,12 +30,12 @@ export type WrittenKeys = Set<string> | 'all'
 export class WriteLog {
   readonly #maxBytes: () => number
   /** Oldest first. Never empty. */
-  readonly #chunks: Chunk[] = [{ records: new ByteWriter(), lastMs: 0 }]
+  readonly #chunks: Chunk[] = [{ records: new ByteWriter(), lastStampMs: 0 }]
   #spare: ByteWriter | null = null
   #isWithholding = false
   /** By slot, in ms since 1970: the last acknowledged write, and the last one without a record. */
-  readonly #writtenMs = new Float64Array(SLOT_COUNT)
-  readonly #unlistedMs = new Float64Array(SLOT_COUNT)
+  readonly #writtenStampMs = new Float64Array(SLOT_COUNT)
+  readonly #unlistedStampMs = new Float64Array(SLOT_COUNT)
 
   constructor(maxBytes: () => number) {
     this.#maxBytes = maxBytes
@@ -49,13 +49,13 @@ export class WriteLog {
     encodeStamp(chunk.records.u16(slot | (this.#isWithholding ? UNACKNOWLEDGED : 0)), stamp)
       .u16(end - start)
       .raw(key, start, end)
-    if (stamp.ms > chunk.lastMs) chunk.lastMs = stamp.ms
-    if (!this.#isWithholding && stamp.ms > this.writtenMs(slot)) this.#writtenMs[slot] = stamp.ms
+    if (stamp.ms > chunk.lastStampMs) chunk.lastStampMs = stamp.ms
+    if (!this.#isWithholding && stamp.ms > this.writtenStampMs(slot)) this.#writtenStampMs[slot] = stamp.ms
   }
 
   /** Any key of the slot counts as written. */
   addSlot(slot: number, { ms }: Stamp): void {
-    this.#writtenMs[slot] = this.#unlistedMs[slot] = Math.max(ms, this.writtenMs(slot))
+    this.#writtenStampMs[slot] = this.#unlistedStampMs[slot] = Math.max(ms, this.writtenStampMs(slot))
   }
 
   /** Calls `write`. Its keys count as acknowledged only when the returned function is called. */
@@ -82,8 +82,8 @@ export class WriteLog {
   }
 
   /** When the slot was last written, in ms since 1970, or 0. */
-  writtenMs(slot: number): number {
-    return this.#writtenMs[slot] as number
+  writtenStampMs(slot: number): number {
+    return this.#writtenStampMs[slot] as number
   }
 
   /** For each slot of `since`: the keys that were written at its stamp or later. O(such writes). */
@@ -92,14 +92,14 @@ export class WriteLog {
     writes: 'acknowledged' | 'all' = 'acknowledged',
   ): Map<number, WrittenKeys> {
     const written = new Map<number, WrittenKeys>()
-    let earliestMs = Number.POSITIVE_INFINITY
+    let earliestStampMs = Number.POSITIVE_INFINITY
     for (const [slot, { ms }] of since) {
-      const unlistedMs = this.#unlistedMs[slot] as number
-      if (unlistedMs > 0 && unlistedMs >= ms) written.set(slot, 'all')
-      else earliestMs = Math.min(earliestMs, ms)
+      const unlistedStampMs = this.#unlistedStampMs[slot] as number
+      if (unlistedStampMs > 0 && unlistedStampMs >= ms) written.set(slot, 'all')
+      else earliestStampMs = Math.min(earliestStampMs, ms)
     }
     for (const chunk of this.#chunks) {
-      if (chunk.lastMs < earliestMs) continue
+      if (chunk.lastStampMs < earliestStampMs) continue
       forEachRecord(chunk, (marked, stamp, key) => {
         if (marked >= UNACKNOWLEDGED && writes === 'acknowledged') return
         const slot = marked % UNACKNOWLEDGED
@@ -114,21 +114,21 @@ export class WriteLog {
 
   /** Frees the chunks whose writes are all older than `ms`, since 1970. */
   trim(ms: number): void {
-    while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastMs < ms) this.#removeOldest()
+    while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastStampMs < ms) this.#removeOldest()
   }
 
   #acknowledge(records: Buffer): void {
     for (let at = 0; at < records.length; at += HEADER_BYTES + records.readUInt16BE(at + HEADER_BYTES - 2)) {
       const slot = records.readUInt16BE(at) % UNACKNOWLEDGED
       records.writeUInt16BE(slot, at)
-      this.#writtenMs[slot] = Math.max(this.writtenMs(slot), records.readUIntBE(at + 2, 6))
+      this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), records.readUIntBE(at + 2, 6))
     }
   }
 
   #beginChunk(): Chunk {
     while (this.#chunks.length > 1 && this.#chunks.length * WRITE_LOG_CHUNK_BYTES >= this.#maxBytes())
       this.#removeOldest()
-    const chunk = { records: this.#spare ?? new ByteWriter(WRITE_LOG_CHUNK_BYTES), lastMs: 0 }
+    const chunk = { records: this.#spare ?? new ByteWriter(WRITE_LOG_CHUNK_BYTES), lastStampMs: 0 }
     this.#spare = null
     this.#chunks.push(chunk)
     return chunk
@@ -139,9 +139,9 @@ export class WriteLog {
     for (const reader = new ByteReader(records.view()); reader.remaining > 0; ) {
       const slot = reader.u16() % UNACKNOWLEDGED
       const ms = reader.u48()
-      this.#unlistedMs[slot] = Math.max(this.#unlistedMs[slot] as number, ms)
+      this.#unlistedStampMs[slot] = Math.max(this.#unlistedStampMs[slot] as number, ms)
       // The write may still be acknowledged.
-      this.#writtenMs[slot] = Math.max(this.writtenMs(slot), ms)
+      this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), ms)
       // The counter, then the key.
       reader.skip(2)
       reader.skip(reader.u16())

@@ -95,7 +95,7 @@ export interface SlotStatus {
    * Until when the member knows that the slot was in use, in ms since 1970: now if it knows a term,
    * else the last time on its volume, or 0.
    */
-  readonly seenMs: number
+  readonly seenStampMs: number
 }
 
 const HAS_TERM = 1
@@ -122,10 +122,10 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   const groups = [...byTerm.values()].flat()
   const writer = new ByteWriter(1024).u16(groups.length)
   for (const { status, slots: members } of groups) {
-    const { term, copy, seenMs } = status
+    const { term, copy, seenStampMs } = status
     const state =
       copy === null ? 0 : HAS_COPY | (copy.isComplete ? IS_COMPLETE : 0) | (copy.isRestored ? IS_RESTORED : 0)
-    writer.u8(state | (term === null ? 0 : HAS_TERM)).u48(seenMs)
+    writer.u8(state | (term === null ? 0 : HAS_TERM)).u48(seenStampMs)
     if (term !== null) encodeTerm(writer, term)
     if (copy !== null) encodeTerm(encodeStamp(writer, copy.position), copy.term)
     members.encode(writer)
@@ -133,8 +133,8 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   return writer.toBuffer()
 }
 
-function isSameStatus({ term, copy, seenMs }: SlotStatus, other: SlotStatus): boolean {
-  if (term !== other.term || seenMs !== other.seenMs) return false
+function isSameStatus({ term, copy, seenStampMs }: SlotStatus, other: SlotStatus): boolean {
+  if (term !== other.term || seenStampMs !== other.seenStampMs) return false
   if (copy === null || other.copy === null) return copy === other.copy
   const { isComplete, isRestored, position } = other.copy
   return (
@@ -167,14 +167,14 @@ export function decodeSlotStatus(body: Buffer): SlotStatuses {
   const statuses = new SlotStatuses()
   const count = Math.min(reader.u16(), SLOT_COUNT)
   for (let i = 0; i < count; i++) {
-    const [flags, seenMs] = [reader.u8(), reader.u48()]
+    const [flags, seenStampMs] = [reader.u8(), reader.u48()]
     const term = (flags & HAS_TERM) === 0 ? null : decodeTerm(reader)
     const [isComplete, isRestored] = [(flags & IS_COMPLETE) !== 0, (flags & IS_RESTORED) !== 0]
     const copy =
       (flags & HAS_COPY) === 0
         ? null
         : { position: decodeStamp(reader), term: decodeTerm(reader), isComplete, isRestored }
-    statuses.add({ term, copy, seenMs }, SlotSet.decode(reader))
+    statuses.add({ term, copy, seenStampMs }, SlotSet.decode(reader))
   }
   return statuses
 }

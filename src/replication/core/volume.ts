@@ -16,8 +16,8 @@ import { addToGroup } from './slot-table.ts'
 export class Volume {
   readonly #context: Context
   readonly #streams: SlotStreams
-  /** `SlotStatus.seenMs` of the earlier process. */
-  #restoredSeenMs = 0
+  /** `SlotStatus.seenStampMs` of the earlier process. */
+  #restoredSeenStampMs = 0
   #recordedMs = 0
 
   constructor(context: Context, streams: SlotStreams) {
@@ -25,9 +25,9 @@ export class Volume {
     this.#streams = streams
   }
 
-  /** See `SlotStatus.seenMs`. */
-  seenMs(slot: number): number {
-    return this.#context.table.term(slot) === null ? this.#restoredSeenMs : this.#context.hybrid.stampMs()
+  /** See `SlotStatus.seenStampMs`. */
+  seenStampMs(slot: number): number {
+    return this.#context.table.term(slot) === null ? this.#restoredSeenStampMs : this.#context.hybrid.stampMs()
   }
 
   /** Registers the copies that the store has loaded from disk. An empty copy counts too. */
@@ -37,7 +37,8 @@ export class Volume {
     if (log === null) return
     const copies = new Array<Copy | null>(SLOT_COUNT).fill(null)
     for (const statuses of log.copies.map(decodeSlotStatus)) {
-      for (const { seenMs } of statuses.all) this.#restoredSeenMs = Math.max(this.#restoredSeenMs, seenMs)
+      for (const { seenStampMs } of statuses.all)
+        this.#restoredSeenStampMs = Math.max(this.#restoredSeenStampMs, seenStampMs)
       for (let slot = 0; slot < SLOT_COUNT; slot++) {
         const status = statuses.get(slot)
         if (status !== undefined) copies[slot] = status.copy
@@ -75,13 +76,13 @@ export class Volume {
     this.#record(SlotSet.all(), othersStay ? hybrid.stampMs() + 2 * CURRENT_ON_DISK_MS : 0)
   }
 
-  #record(slots: SlotSet, leastSeenMs: number = 0): void {
+  #record(slots: SlotSet, leastSeenStampMs: number = 0): void {
     const { discards, store, table } = this.#context
     if (store.log === null || slots.size === 0) return
     const statusOf = (slot: number): SlotStatus => ({
       term: null,
       copy: discards.slots.has(slot) && !table.isCopyComplete(slot) ? null : this.#streams.copyOf(slot),
-      seenMs: Math.max(leastSeenMs, this.seenMs(slot)),
+      seenStampMs: Math.max(leastSeenStampMs, this.seenStampMs(slot)),
     })
     const record = encodeSlotStatus(slots, statusOf)
     store.log.writeCopies(record, slots.size === SLOT_COUNT)

@@ -47,8 +47,8 @@ export function chooseCopies(
 export function outranks(copy: Copy, term: Term): boolean {
   if (compareRanks(copy.term, term) <= 0 || sameHistory(copy.term, term)) return false
   // A provisional copy is not the complete one that a provisional history stands in for.
-  const { baseMs, fork } = term.history
-  return copy.position.ms > (copy.term.isProvisional ? fork.ms : baseMs) + CURRENT_MS
+  const { baseStampMs, fork } = term.history
+  return copy.position.ms > (copy.term.isProvisional ? fork.ms : baseStampMs) + CURRENT_MS
 }
 
 /** Whether the copy was kept up to date until about `ms`, since 1970. */
@@ -64,9 +64,9 @@ function currentOf(offers: readonly Offer[], known: Term | null, precedes: (a: s
   for (const { copy } of offers.toSorted((a, b) => compareAges(b.copy.term, a.copy.term)))
     if (outranks(copy, leading)) leading = copy.term
   const ofHistory = offers.filter(({ copy }) => sameHistory(copy.term, leading))
-  const furthestMs = Math.max(leading.ms, ...ofHistory.map(({ copy }) => copy.position.ms))
+  const furthestStampMs = Math.max(leading.ms, ...ofHistory.map(({ copy }) => copy.position.ms))
   return ofHistory
-    .filter(({ copy }) => reaches(copy, furthestMs))
+    .filter(({ copy }) => reaches(copy, furthestStampMs))
     .sort(
       (a, b) =>
         Number(b.copy.isComplete) - Number(a.copy.isComplete) ||

@@ -54,7 +54,7 @@ import type { MajorityLease } from './majority-lease.ts'
 export interface FailoverParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
-  readonly volume: Pick<Volume, 'seenMs'>
+  readonly volume: Pick<Volume, 'seenStampMs'>
   readonly lostSlots: Pick<LostSlots, 'lost'>
   readonly lease: Pick<MajorityLease, 'hasQuorum'>
 }
@@ -64,9 +64,9 @@ interface Round {
   readonly startedMs: number
   readonly waiting: Set<string>
   readonly responses: Map<string, SlotStatuses>
-  /** By slot, filled when the round ends: the copies of the others, and their highest `seenMs`. */
+  /** By slot, filled when the round ends: the copies of the others, and their highest `seenStampMs`. */
   readonly offers: Map<number, Offer[]>
-  readonly seenMs: Float64Array
+  readonly seenStampMs: Float64Array
   /** A live member did not respond. */
   silent: boolean
 }
@@ -149,7 +149,7 @@ export class Failover {
         encodeSlotStatus(slots, (slot) => ({
           term: table.term(slot),
           copy: streams.copyOf(slot),
-          seenMs: volume.seenMs(slot),
+          seenStampMs: volume.seenStampMs(slot),
         })),
       )
     })
@@ -286,7 +286,7 @@ export class Failover {
       waiting: new Set(),
       responses: new Map(),
       offers: new Map(),
-      seenMs: new Float64Array(SLOT_COUNT),
+      seenStampMs: new Float64Array(SLOT_COUNT),
       silent: false,
     }
     this.#advance(this.#round, nowMs)
@@ -362,14 +362,14 @@ export class Failover {
   #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
     const { calls, table } = this.#context
     // The response of every member of a new cluster.
-    if (response.all.every(({ term, copy, seenMs }) => term === null && copy === null && seenMs === 0)) return
+    if (response.all.every(({ term, copy, seenStampMs }) => term === null && copy === null && seenStampMs === 0)) return
     const replaced = new Map<Term, SlotSet>()
     for (const slot of asked) {
       const status = response.get(slot)
       if (status === undefined) continue
-      const { term, copy, seenMs } = status
+      const { term, copy, seenStampMs } = status
       if (copy !== null) round.offers.set(slot, [...(round.offers.get(slot) ?? []), { name, copy }])
-      round.seenMs[slot] = Math.max(round.seenMs[slot] as number, seenMs)
+      round.seenStampMs[slot] = Math.max(round.seenStampMs[slot] as number, seenStampMs)
       if (term === null || term === table.term(slot)) continue
       table.adopt(slot, term)
       const known = table.knownTerm(slot)
@@ -393,10 +393,10 @@ export class Failover {
     const own = streams.copyOf(slot)
     const all = [...(round.offers.get(slot) ?? []), ...(own === null ? [] : [{ name, copy: own }])]
     const choice = chooseCopies(all, known, store.evictsAnyKey, (a, b) => this.#precedes(slot, a, b))
-    const seenMs = Math.max(round.seenMs[slot] as number, volume.seenMs(slot))
+    const seenStampMs = Math.max(round.seenStampMs[slot] as number, volume.seenStampMs(slot))
     const isForced = this.#forced.has(slot)
     const isProven = ({ copy }: Offer): boolean =>
-      !copy.isRestored || !isAnyAbsent || isForced || (quorum === 'most' && reaches(copy, seenMs))
+      !copy.isRestored || !isAnyAbsent || isForced || (quorum === 'most' && reaches(copy, seenStampMs))
     const offers = choice.offers.filter(isProven)
     const isUnproven = choice.offers[0] !== offers[0]
     const isWhole = choice.isCurrent && offers[0]?.copy.isComplete === true && !isUnproven
@@ -407,7 +407,7 @@ export class Failover {
     if (!isWhole && expectsVolume && isAnyAbsent && !hasLiveOwner && !isForced && waitedMs < startWaitMs)
       return 'unknown'
     const mayLack = !store.evictsAnyKey && mayReturn && !isForced
-    if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenMs > 0))) return 'absent'
+    if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenStampMs > 0))) return 'absent'
 
     const rank = offers.findIndex((offer) => offer.name === name)
     // The others take this member for the owner of a transferred slot, so none of them takes over.
@@ -423,10 +423,11 @@ export class Failover {
     return {
       known,
       copy,
-      hasQuorum: !isUnused && (known === null && seenMs === 0 ? !isAnyUnknown : quorum === 'most' && !round.silent),
+      hasQuorum:
+        !isUnused && (known === null && seenStampMs === 0 ? !isAnyUnknown : quorum === 'most' && !round.silent),
       isProvisional: mayLack && (isLost || copy?.term.isProvisional === true),
       isOutdated: !choice.isCurrent,
-      isLost: isLost && seenMs > 0,
+      isLost: isLost && seenStampMs > 0,
     }
   }
 
@@ -491,13 +492,19 @@ export class Failover {
   #termFor({ known, copy, hasQuorum, isProvisional }: Takeover, terms: Map<string, Term>): Term {
     const { hybrid, self } = this.#context
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
-    const [fork, baseMs] = [copy?.position, baseMsOf(copy, isProvisional)]
+    const [fork, baseStampMs] = [copy?.position, baseStampMsOf(copy, isProvisional)]
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
-    const id = `${hasQuorum} ${isProvisional} ${source?.name} ${source?.generation} ${fork?.ms} ${fork?.counter} ${baseMs}`
+    const id = `${hasQuorum} ${isProvisional} ${source?.name} ${source?.generation} ${fork?.ms} ${fork?.counter} ${baseStampMs}`
     const earlier = terms.get(id)
     if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
     const stamp = hybrid.nextAbove(floor)
-    const history = { ...stamp, founder: self().name, source, fork: fork ?? stamp, baseMs: baseMs ?? stamp.ms }
+    const history = {
+      ...stamp,
+      founder: self().name,
+      source,
+      fork: fork ?? stamp,
+      baseStampMs: baseStampMs ?? stamp.ms,
+    }
     const term = { ...stamp, ...self(), hasQuorum, isProvisional, history }
     terms.set(id, term)
     return term
@@ -524,9 +531,9 @@ const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
   'slots wait for an absent member that may have their entries: start it, or end the wait with CLUSTER FAILOVER TAKEOVER'
 
-/** See `History.baseMs`. `null`: the history begins empty, with its term. */
-function baseMsOf(copy: Copy | null, isProvisional: boolean): number | null {
+/** See `History.baseStampMs`. `null`: the history begins empty, with its term. */
+function baseStampMsOf(copy: Copy | null, isProvisional: boolean): number | null {
   if (!isProvisional) return copy?.position.ms ?? null
   if (copy?.isComplete !== true) return 0
-  return copy.term.isProvisional ? copy.term.history.baseMs : copy.position.ms
+  return copy.term.isProvisional ? copy.term.history.baseStampMs : copy.position.ms
 }

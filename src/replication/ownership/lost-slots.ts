@@ -7,22 +7,22 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 export class LostSlots {
   lostTotal = 0
   foundTotal = 0
-  readonly #lostMs = new Float64Array(SLOT_COUNT)
+  readonly #lostStampMs = new Float64Array(SLOT_COUNT)
 
-  lost(slot: number, nowMs: number): void {
+  lost(slot: number, stampMs: number): void {
     this.lostTotal++
-    this.#lostMs[slot] = nowMs
+    this.#lostStampMs[slot] = stampMs
   }
 
   /** When the slot was last lost, in ms since 1970. 0 if it was not, or was found again. */
-  lostMs(slot: number): number {
-    return this.#lostMs[slot] as number
+  lostStampMs(slot: number): number {
+    return this.#lostStampMs[slot] as number
   }
 
-  /** This member was deposed as the primary of a history that began at `beganMs`, since 1970. */
-  onDeposed(slot: number, beganMs: number): void {
-    if (this.lostMs(slot) < beganMs) return
+  /** This member was deposed as the primary of a history that began at `beganStampMs`, since 1970. */
+  onDeposed(slot: number, beganStampMs: number): void {
+    if (this.lostStampMs(slot) < beganStampMs) return
     this.foundTotal++
-    this.#lostMs[slot] = 0
+    this.#lostStampMs[slot] = 0
   }
 }

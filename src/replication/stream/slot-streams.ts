@@ -21,7 +21,7 @@ export class SlotStreams {
   /** By slot: its position unless the stream of its primary updates it. */
   readonly #endedAt: Stamp[] = new Array(SLOT_COUNT).fill(ZERO_STAMP)
   /** By slot: the entries with these ms or more have come from the stream. */
-  readonly #streamedFromMs = new Float64Array(SLOT_COUNT)
+  readonly #streamedFromStampMs = new Float64Array(SLOT_COUNT)
   /** By slot: when it became in sync through a transfer whose new owner has not streamed yet. */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
@@ -30,7 +30,7 @@ export class SlotStreams {
   }
 
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
-    if (this.last(slot) !== stream) this.#streamedFromMs[slot] = stream.position.ms
+    if (this.last(slot) !== stream) this.#streamedFromStampMs[slot] = stream.position.ms
     this.#streams[slot] = stream
     // After a transfer record, the stream goes on, but not the copy.
     this.#endedAt[slot] = stream.messageStamp
@@ -49,9 +49,9 @@ export class SlotStreams {
    * The stream goes on.
    */
   empty(slot: number, keepsStreamed: boolean = false): void {
-    const keptFromMs = this.#streamedFromMs[slot] as number
+    const keptFromStampMs = this.#streamedFromStampMs[slot] as number
     this.#context.table.copyIncomplete(slot)
-    this.#context.discards.begin(slot, keepsStreamed ? { selects: ({ ms }) => ms < keptFromMs } : null)
+    this.#context.discards.begin(slot, keepsStreamed ? { selects: ({ ms }) => ms < keptFromStampMs } : null)
   }
 
   /** Ignores the rest of the slot's snapshot, and tells the primary. */

@@ -26,7 +26,7 @@ test('each key of the slot from a stamp on is returned once', () => {
   for (const [counter, key] of ['before', 'at', '\xff\0', '', 'at'].entries()) add(log, key, 10, counter)
   add(log, 'of another slot', 11, 0, OTHER)
   assert.equal(since(log, 10, 1), ['at', '\xff\0', ''])
-  assert.equal([since(log, 11), log.writtenMs(SLOT), log.writtenMs(0)], [[], 10, 0])
+  assert.equal([since(log, 11), log.writtenStampMs(SLOT), log.writtenStampMs(0)], [[], 10, 0])
 })
 
 test('the whole slot counts as written if the log has lost a key that is asked for', () => {
@@ -52,7 +52,7 @@ test('`trim` frees only chunks without later writes', () => {
 test('a slot that was added as a whole counts until its stamp', () => {
   const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
   log.addSlot(SLOT, { ms: 10, counter: 0 })
-  assert.equal([since(log, 10), since(log, 11), log.writtenMs(SLOT)], ['all', [], 10])
+  assert.equal([since(log, 10), since(log, 11), log.writtenStampMs(SLOT)], ['all', [], 10])
 })
 
 test('withheld keys enter the log when they are released, with their own bytes and stamps', () => {
@@ -61,7 +61,7 @@ test('withheld keys enter the log when they are released, with their own bytes a
   const release = log.withhold(() => log.add(key, 0, key.length, SLOT, stamp))
   key.fill(0)
   stamp.ms = 99
-  assert.equal([since(log, 0), log.writtenMs(SLOT)], [[], 0])
+  assert.equal([since(log, 0), log.writtenStampMs(SLOT)], [[], 0])
   release()
   assert.equal([since(log, 10), since(log, 11)], [['held'], []])
 })

@@ -55,12 +55,12 @@ const copies: fc.Arbitrary<Copy> = fc.record(
 )
 
 const statuses: fc.Arbitrary<SlotStatus> = fc.record(
-  { term: fc.option(terms), copy: fc.option(copies), seenMs: fc.integer({ min: 0, max: 2 ** 47 }) },
+  { term: fc.option(terms), copy: fc.option(copies), seenStampMs: fc.integer({ min: 0, max: 2 ** 47 }) },
   { noNullPrototype: true },
 )
 
 const COPY: Copy = { term: term('a', 4), position: { ms: 9, counter: 1 }, isComplete: true, isRestored: false }
-const STATUS: SlotStatus = { term: term('a', 5), copy: COPY, seenMs: 11 }
+const STATUS: SlotStatus = { term: term('a', 5), copy: COPY, seenStampMs: 11 }
 
 function plain(groups: ReadonlyMap<Term, SlotSet>): unknown {
   return [...groups].map(([of, slots]) => [of, [...slots]])
@@ -156,7 +156,7 @@ test('statuses that differ in only one field are not grouped', () => {
     { ...STATUS, copy: { ...COPY, position: { ms: 10, counter: 1 } } },
     { ...STATUS, copy: { ...COPY, isComplete: false } },
     { ...STATUS, copy: { ...COPY, isRestored: true } },
-    { ...STATUS, seenMs: 12 },
+    { ...STATUS, seenStampMs: 12 },
     { ...STATUS, term: null },
     { ...STATUS, term: term('b', 5) },
     { ...STATUS, term: term('a', 6) },

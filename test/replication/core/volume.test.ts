@@ -102,10 +102,10 @@ test('a process that learns no term does not make its volume look more recent', 
   second.clock.advance(60_000)
   second.volume.review(second.clock.now())
   const third = await second.afterPowerCut()
-  assert.ok(second.volume.seenMs(SLOT) > EPOCH_MS)
+  assert.ok(second.volume.seenStampMs(SLOT) > EPOCH_MS)
   assert.equal(
-    [third.volume.seenMs(SLOT), third.streams.copyOf(SLOT)],
-    [second.volume.seenMs(SLOT), second.streams.copyOf(SLOT)],
+    [third.volume.seenStampMs(SLOT), third.streams.copyOf(SLOT)],
+    [second.volume.seenStampMs(SLOT), second.streams.copyOf(SLOT)],
   )
 })
 
@@ -115,7 +115,7 @@ test('a member that stops while others stay records that the slots were used for
     const stoppedMs = before.clock.wallMs()
     before.volume.onLeft()
     const { volume } = await before.afterPowerCut()
-    assert.is(volume.seenMs(SLOT) - stoppedMs, others.length * 2 * CURRENT_ON_DISK_MS)
+    assert.is(volume.seenStampMs(SLOT) - stoppedMs, others.length * 2 * CURRENT_ON_DISK_MS)
   }
 })
 

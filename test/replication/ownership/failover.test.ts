@@ -62,7 +62,9 @@ class Scene {
     const events = { routesChanged: ignore, publicationChanged: ignore, onDeposed: ignore, onHistoryChanged: ignore }
     const table = new SlotTable({ nowMs: () => 0, isGone, ...events })
     network.join(peer('third')).handle(CallKind.SlotStatus, (_from, body, respond) => {
-      respond?.(encodeSlotStatus(decodeSlotSet(body), () => ({ term: known, copy: third ?? null, seenMs: EPOCH_MS })))
+      respond?.(
+        encodeSlotStatus(decodeSlotSet(body), () => ({ term: known, copy: third ?? null, seenStampMs: EPOCH_MS })),
+      )
     })
     const views = new Map<string, ClusterView>()
     const view = (): ClusterView => {
@@ -86,7 +88,7 @@ class Scene {
     })
     const streams = new SlotStreams(context)
     const replicas = new Replicas(context, new Evictions(context))
-    const [volume, lease] = [{ seenMs: () => 0 }, { hasQuorum: () => false }]
+    const [volume, lease] = [{ seenStampMs: () => 0 }, { hasQuorum: () => false }]
     this.context = context
     this.failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
     const live = term('third', 1)

@@ -13,7 +13,7 @@ test('a slot is found once, and only if the history that has lost it is replaced
   slots.onDeposed(2, 5001)
   slots.onDeposed(3, 5000)
   assert.equal([slots.lostTotal, slots.foundTotal], [2, 1])
-  assert.equal([slots.lostMs(1), slots.lostMs(2), slots.lostMs(3)], [0, 5000, 0])
+  assert.equal([slots.lostStampMs(1), slots.lostStampMs(2), slots.lostStampMs(3)], [0, 5000, 0])
 })
 
 test.run()

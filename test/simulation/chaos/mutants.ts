@@ -171,7 +171,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/copy-choice.ts',
-        find: '.filter(({ copy }) => reaches(copy, furthestMs))',
+        find: '.filter(({ copy }) => reaches(copy, furthestStampMs))',
         replace: '',
       },
     ],
