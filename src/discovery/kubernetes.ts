@@ -120,7 +120,7 @@ export class KubernetesDiscovery implements Discovery {
 
   #podsListed(items: readonly unknown[], selector: string): void {
     const change = this.#state.podsListed(items)
-    if (!change.believed)
+    if (!change.isValid)
       this.#logger.warn({ selector, pods: items.length }, 'ignoring a list of pods that does not contain this pod')
     this.#tell(change)
   }

@@ -54,7 +54,7 @@ export interface StateChange {
 
 export interface ListChange extends StateChange {
   /** The list contained this pod, and every item had a UID. */
-  readonly believed: boolean
+  readonly isValid: boolean
 }
 
 /** Candidates of this source always have a name. */
@@ -126,11 +126,11 @@ export class StatefulSetPods {
   podsListed(items: readonly unknown[]): ListChange {
     const uids = items.map(readUid)
     const present = new Set(uids)
-    const believed = present.has(this.#selfUid) && !present.has(null)
-    let changed = believed && !this.#podsListed
-    this.#podsListed ||= believed
+    const isValid = present.has(this.#selfUid) && !present.has(null)
+    let changed = isValid && !this.#podsListed
+    this.#podsListed ||= isValid
     const gone: DeletedPod[] = []
-    if (believed) {
+    if (isValid) {
       for (const { name, uid } of [...this.#pods.values()]) {
         if (present.has(uid)) continue
         this.#pods.delete(name)
@@ -147,7 +147,7 @@ export class StatefulSetPods {
       this.#pods.set(pod.name, pod)
       changed = true
     }
-    return { changed, gone, believed }
+    return { changed, gone, isValid }
   }
 
   /** `ADDED` or `MODIFIED`. */

@@ -141,7 +141,7 @@ export class Links {
           handlers.message(message)
           return
         }
-        const peer = this.#believe(message, stream)
+        const peer = this.#readHello(message, stream)
         const user = this.#users.get(channel)
         if (peer === null || user === undefined) return
         introduced()
@@ -157,7 +157,7 @@ export class Links {
    * Reads a handshake and responds to it. Returns `null` if it was rejected. Only the log of this
    * member contains the details.
    */
-  #believe(message: Buffer, stream: MessageStream): PeerIdentity | null {
+  #readHello(message: Buffer, stream: MessageStream): PeerIdentity | null {
     const self = this.#options.self()
     let refusal: Refusal
     let why: string

@@ -113,7 +113,7 @@ test('irrelevant changes of a pod are not reported', () => {
     changed: false,
     gone: [],
   })
-  assert.equal(subject.podsListed([SELF, OTHER]), { changed: false, gone: [], believed: true })
+  assert.equal(subject.podsListed([SELF, OTHER]), { changed: false, gone: [], isValid: true })
   assert.equal(subject.statefulSetSeen(statefulSetObject(3)), { changed: false, gone: [] })
 })
 
@@ -146,7 +146,7 @@ test('a complete list without a known UID confirms that the pod is gone', () => 
   assert.equal(subject.podsListed([SELF]), {
     changed: true,
     gone: [{ name: 'jackdaw-1', uid: 'uid-1' }],
-    believed: true,
+    isValid: true,
   })
   assert.equal(names(subject), ['jackdaw-0/uid-0'])
 })
@@ -154,20 +154,20 @@ test('a complete list without a known UID confirms that the pod is gone', () => 
 test('a list with a new UID for a known name removes only the earlier pod', () => {
   const subject = heardPicture()
   const change = subject.podsListed([SELF, podObject('jackdaw-1', 'uid-new')])
-  assert.equal(change, { changed: true, gone: [{ name: 'jackdaw-1', uid: 'uid-1' }], believed: true })
+  assert.equal(change, { changed: true, gone: [{ name: 'jackdaw-1', uid: 'uid-1' }], isValid: true })
   assert.equal(names(subject), ['jackdaw-0/uid-0', 'jackdaw-1/uid-new'])
 })
 
 test('an empty list removes nothing', () => {
   const subject = heardPicture()
-  assert.equal(subject.podsListed([]), { changed: false, gone: [], believed: false })
+  assert.equal(subject.podsListed([]), { changed: false, gone: [], isValid: false })
   assert.equal(names(subject), ['jackdaw-0/uid-0', 'jackdaw-1/uid-1'])
 })
 
 test('a list without our own pod adds and updates pods, but removes none', () => {
   const subject = heardPicture()
   const change = subject.podsListed([podObject('jackdaw-2', 'uid-2'), podObject('jackdaw-1', 'uid-older')])
-  assert.equal(change, { changed: true, gone: [], believed: false })
+  assert.equal(change, { changed: true, gone: [], isValid: false })
   assert.equal(names(subject), ['jackdaw-0/uid-0', 'jackdaw-1/uid-1', 'jackdaw-2/uid-2'])
   assert.equal(subject.podsListed([SELF]).gone, [
     { name: 'jackdaw-1', uid: 'uid-1' },
@@ -189,14 +189,14 @@ test('another UID for our own pod in a list is ignored', () => {
   assert.equal(subject.podsListed([podObject('jackdaw-0', 'uid-new'), OTHER]), {
     changed: false,
     gone: [],
-    believed: false,
+    isValid: false,
   })
 })
 
 test('a list with an invalid item removes nothing', () => {
   for (const broken of [null, 7, {}, { metadata: {} }, { metadata: { name: 'jackdaw-1', uid: '' } }]) {
     const subject = heardPicture()
-    assert.equal(subject.podsListed([SELF, broken]), { changed: false, gone: [], believed: false })
+    assert.equal(subject.podsListed([SELF, broken]), { changed: false, gone: [], isValid: false })
     assert.equal(subject.podSeen(broken), { changed: false, gone: [] })
     assert.equal(subject.podDeleted(broken), { changed: false, gone: [] })
     assert.equal(subject.statefulSetSeen(broken), { changed: false, gone: [] })
@@ -213,7 +213,7 @@ for (const [what, ownerReferences] of [
     const subject = heardPicture()
     const foreign = podObject('foreign', 'uid-s', { metadata: { ownerReferences } })
     assert.equal(subject.podSeen(foreign), { changed: false, gone: [] })
-    assert.equal(subject.podsListed([SELF, OTHER, foreign]), { changed: false, gone: [], believed: true })
+    assert.equal(subject.podsListed([SELF, OTHER, foreign]), { changed: false, gone: [], isValid: true })
     assert.equal(subject.podDeleted(foreign), { changed: false, gone: [] })
   })
 }
@@ -225,7 +225,7 @@ test('a pod whose StatefulSet was deleted without it stays known, and can be del
     status: { podIP: '10.0.0.2' },
   })
   assert.equal(subject.podSeen(orphan), { changed: false, gone: [] })
-  assert.equal(subject.podsListed([SELF, orphan]), { changed: false, gone: [], believed: true })
+  assert.equal(subject.podsListed([SELF, orphan]), { changed: false, gone: [], isValid: true })
   assert.equal(subject.podDeleted(orphan).gone, [{ name: 'jackdaw-1', uid: 'uid-1' }])
 })
 

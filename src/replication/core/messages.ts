@@ -121,14 +121,14 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   }
   const groups = [...byTerm.values()].flat()
   const writer = new ByteWriter(1024).u16(groups.length)
-  for (const { status, slots: members } of groups) {
+  for (const { status, slots: grouped } of groups) {
     const { term, copy, seenStampMs } = status
     const state =
       copy === null ? 0 : HAS_COPY | (copy.isComplete ? IS_COMPLETE : 0) | (copy.isRestored ? IS_RESTORED : 0)
     writer.u8(state | (term === null ? 0 : HAS_TERM)).u48(seenStampMs)
     if (term !== null) encodeTerm(writer, term)
     if (copy !== null) encodeTerm(encodeStamp(writer, copy.position), copy.term)
-    members.encode(writer)
+    grouped.encode(writer)
   }
   return writer.toBuffer()
 }

@@ -78,6 +78,9 @@ export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
  */
 type Arrival = 'held' | 'gone' | 'void'
 
+/** The `slot` of a waiter that no change of a slot's owner can end. */
+const ALL_SLOTS = -1
+
 /** Waits until the replica has applied everything up to a message. */
 interface AckWaiter {
   readonly sequence: number
@@ -404,7 +407,7 @@ export class ReplicationSender {
    * Calls `done` once when the replica has applied everything streamed so far, for all slots.
    * Returns a function that ends the wait.
    */
-  onAllAcknowledged(done: (arrival: Arrival) => void, slot: number = -1): () => void {
+  onAllAcknowledged(done: (arrival: Arrival) => void, slot: number = ALL_SLOTS): () => void {
     this.#rejectLost()
     const sequence = this.#frames.bytes > 0 ? this.#nextSequence : this.#nextSequence - 1
     if (this.#closed) done('gone')
@@ -423,7 +426,7 @@ export class ReplicationSender {
    * stay valid.
    */
   keepWaiters(slots: SlotSet): void {
-    for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = -1
+    for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = ALL_SLOTS
   }
 
   /** Adds frames to the next message. */
@@ -613,7 +616,7 @@ export class ReplicationSender {
     const lost = this.#lost
     if (lost === null) return
     this.#lost = null
-    this.#reject('void', ({ slot }) => slot >= 0 && lost.has(slot))
+    this.#reject('void', ({ slot }) => slot !== ALL_SLOTS && lost.has(slot))
   }
 
   #reject(arrival: Arrival, chosen: (waiter: AckWaiter) => boolean = () => true): void {
@@ -631,7 +634,7 @@ export class ReplicationSender {
     this.setStates(lost, ReplicaState.Streaming)
     if (followsOther.size === 0) return
     this.setStates(followsOther, ReplicaState.NotReplicated)
-    this.#reject('void', ({ slot }) => slot >= 0 && followsOther.has(slot))
+    this.#reject('void', ({ slot }) => slot !== ALL_SLOTS && followsOther.has(slot))
     this.#events.followsOtherPrimary(this)
   }
 
