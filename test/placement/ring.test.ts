@@ -132,7 +132,7 @@ test('rank is the inverse of at, and the number of names for an unknown one', ()
   }
 })
 
-test('slots with the same rangeIndex have the same order', () => {
+test('slots of the same range have the same order', () => {
   for (const count of [1, 3, 5]) {
     const ring = Ring.of(names(count))
     const patterns = new Map<number, string>()
