@@ -1,6 +1,7 @@
 /**
  * Lifecycle: decides when a starting member has all its copies, and when a stopping member begins
- * and has finished to transfer its slots. `node.ts` derives readiness and the end of a stop from it.
+ * and has finished to transfer its slots. `node.ts` derives readiness and the end of a stop from
+ * it.
  */
 
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -55,7 +56,9 @@ export class Lifecycle {
     this.isStopping = true
   }
 
-  /** Whether this member has transferred all its slots, or no member is left that could take them. */
+  /**
+   * Whether this member has transferred all its slots, or no member is left that could take them.
+   */
   isDrained(): boolean {
     const { table } = this.#context
     if (table.primaries + table.migrating === 0 && !this.#parts.conflicts.isPending()) return true

@@ -2,9 +2,10 @@
  * Local replicas: the copies that this member keeps of other members' slots, and the streams that
  * update them.
  *
- * A copy takes entries only from the stream that covers it, and has no others. The follow frame has
- * the digest of each slot: an equal copy is in sync at once, and any other one is emptied. The
- * primary then sends a snapshot. It also sends digests in the background (anti-entropy).
+ * A copy takes entries only from the one stream that covers its slot. The primary begins with a
+ * follow frame, which has the digest of each slot. A copy with the same digest is in sync at once.
+ * Any other copy is emptied and gets a snapshot. The primary also sends digests in the background
+ * (anti-entropy).
  *
  * A copy whose primary is alive but silent is no longer in sync, but stays complete.
  */
@@ -45,14 +46,14 @@ export interface LocalReplicaParts {
   readonly transfer: OwnershipTransfer
   readonly unassigned: Pick<UnassignedCopies, 'reviewSoon'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
-  /** Whether this member may take the slot over with its copy, and so follows nobody. */
+  /** Whether this member may take the slot over with its copy, and so must not follow a primary. */
   readonly isClaimed: (slot: number) => boolean
 }
 
 export class LocalReplicas implements ReceiverEvents {
-  /** Entries of copies that differed from their primary. */
+  /** Number of entries that were discarded because their copy differed from its primary. */
   replacedEntriesTotal = 0
-  /** Copies that were in sync and differed from their primary. */
+  /** Number of copies that had followed their primary without a gap, and yet differed from it. */
   differedTotal = 0
   readonly #context: Context
   readonly #parts: LocalReplicaParts
@@ -68,7 +69,9 @@ export class LocalReplicas implements ReceiverEvents {
     this.#streams = parts.streams
   }
 
-  /** A connection over which another member streams its slots. */
+  /**
+   * Returns the handlers for a connection over which another member streams its slots to this one.
+   */
   accepted(link: PeerLink): PeerLinkEvents {
     let receiver = this.#receivers.get(link.peer.name)
     if (receiver === undefined || receiver.peer.generation < link.peer.generation) {
@@ -89,7 +92,7 @@ export class LocalReplicas implements ReceiverEvents {
     })
   }
 
-  // Frames of the streams.
+  // The handlers of frames. `ReceiverEvents` documents them.
 
   lookUpBatch(batch: RequestBatch): void {
     this.#context.store.lookUpBatch(batch)
@@ -112,10 +115,11 @@ export class LocalReplicas implements ReceiverEvents {
     discards.finish(slot)
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
-    // The store needs no value to hide the entry.
+    // An invalidation rule already hides the new entry, so its value need not be computed.
     if (store.isInvalidated(entry)) return this.#applyWrite(entry, slot)
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
-      // The previous version is missing: the copy is partial, or was given up.
+      // The delta cannot be applied without the version before it. The copy is partial from now on,
+      // and must not keep an older version of the key.
       if (isKnown) store.drop(key, keyStart, keyEnd, found)
       table.copyIncomplete(slot)
       return slot
@@ -127,20 +131,24 @@ export class LocalReplicas implements ReceiverEvents {
     return this.#applyWrite(entry, slot, delta)
   }
 
-  /** Applies a write after the lookup of its key. Returns -1, or its slot if not stored. */
+  /**
+   * Applies a write whose key was looked up into `#handle`. Returns -1 on success, or the slot if
+   * the write did not fit.
+   */
   #applyWrite(entry: Entry, slot: number, delta?: Delta): number {
     const isStored = this.#store(entry, slot, this.#handle, delta)
     this.#parts.pressure.onWrite()
     return isStored ? -1 : slot
   }
 
-  /** Stores an entry of a copy. Without memory for it, gives up the copy and returns false. */
+  /** Stores an entry in a copy. If the entry does not fit, gives up the copy and returns false. */
   #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): boolean {
     const { hybrid, store } = this.#context
     const { key, keyStart, keyEnd } = entry
     hybrid.observe(entry)
     let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
-    // A large copy is emptied over many turns, and may still have a later entry of another history.
+    // A copy with many entries is emptied over several turns, so it may still have a newer entry
+    // from another history. The primary's entry replaces that one.
     if (outcome === 'stale' && store.peek(key, keyStart, keyEnd, this.#found, slot)) {
       store.drop(key, keyStart, keyEnd, this.#found)
       outcome = store.apply(entry, hybrid.physicalMs(), slot)
@@ -161,7 +169,8 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#streams.last(slot) !== receiver || !store.peek(key, keyStart, keyEnd, found, slot)) return
     if (isConflict) conflicted(found)
     else replicaDropped(found)
-    // The entry may have expired by the clock of the primary.
+    // The primary does not say why it removed the entry. An entry that is about to expire may have
+    // expired by the primary's clock, and does not count as evicted.
     const isEvicted = !isConflict && found.isLive(hybrid.physicalMs() + MAX_SKEW_MS)
     store.drop(key, keyStart, keyEnd, found, isEvicted ? hybrid.physicalMs() : undefined)
   }
@@ -173,7 +182,8 @@ export class LocalReplicas implements ReceiverEvents {
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
     const { discards, table } = this.#context
     const streams = this.#streams
-    // A copy can be in sync through a transfer that its primary has not heard of.
+    // A copy that is in sync needs no snapshot. A transfer can put it in sync without the primary's
+    // knowledge.
     if (streams.of(slot) !== receiver || table.isInSync(slot)) return false
     if (isFirst) streams.declined.delete(slot)
     else if (streams.declined.has(slot)) return false
@@ -218,7 +228,10 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.changes.received(buffer, start, end, event, origin)
   }
 
-  /** Until when this member has all changes of `owner`, in ms of the clock, or `-Infinity`. */
+  /**
+   * Up to which time this member has received all changes of `owner`, in monotonic ms, or
+   * `-Infinity`.
+   */
   changesUntilMs(owner: PeerIdentity): number {
     const receiver = this.#receivers.get(owner.name)
     return receiver?.peer.generation === owner.generation ? receiver.changesUntilMs : Number.NEGATIVE_INFINITY
@@ -242,14 +255,20 @@ export class LocalReplicas implements ReceiverEvents {
     receiver.statusChanged()
   }
 
-  /** The comparison also replaces a follow frame that this member has ignored. */
+  /**
+   * Handles a compare frame. It also starts following the primary if this member has ignored the
+   * earlier follow frame.
+   */
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const isAwaited = checks.some(({ slot }) => !this.#context.table.isInSync(slot))
     this.#compare(receiver, term, checks, false)
     if (isAwaited) receiver.statusChanged()
   }
 
-  /** Compares copies with their primary, at the same position of its stream, and follows it. */
+  /**
+   * Compares the copies with the digests in their primary's stream, and follows that primary from
+   * here on. An equal copy is in sync, and one that should be equal but is not is emptied.
+   */
   #compare(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     const { table } = this.#context
     const streams = this.#streams
@@ -273,7 +292,10 @@ export class LocalReplicas implements ReceiverEvents {
     })
   }
 
-  /** Snapshots have ended. The primary repeats those that do not put a copy in sync. */
+  /**
+   * Handles the in-sync frame that ends snapshots. A copy with the primary's digest is in sync. Any
+   * other copy is emptied, and the primary repeats its snapshot.
+   */
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const streams = this.#streams
     for (const check of checks) {
@@ -295,7 +317,10 @@ export class LocalReplicas implements ReceiverEvents {
     this.#streams.empty(slot)
   }
 
-  /** `null` if hidden entries make a digest useless. */
+  /**
+   * Whether the copy has the primary's digest. `null` if either side has no digest, because it is
+   * still removing invalidated entries.
+   */
   #isEqual({ slot, digest }: DigestCheck): boolean | null {
     if (this.#context.discards.slots.has(slot)) return false
     const own = digestOf(this.#context.store, slot)
@@ -303,8 +328,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * A transfer record in the stream keeps a replica in sync, and makes its target the primary if
-   * the target still accepts it.
+   * Handles a transfer record. A replica stays in sync under the new term. The target of the
+   * transfer becomes primary if it still accepts the transfer.
    */
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
@@ -321,7 +346,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Follows a transfer to `term`. `taken` is the set of slots that this member takes over, or null.
+   * Moves the copies to the new `term`. If this member has accepted the transfer as its target, it
+   * becomes primary and adds the slots to `taken`. Otherwise `taken` is null.
    */
   #followTransfer(receiver: ReplicationReceiver, term: Term, slots: SlotSet, taken: SlotSet | null): void {
     const { clock, self, table } = this.#context
@@ -338,7 +364,8 @@ export class LocalReplicas implements ReceiverEvents {
         if (!sameProcess(term, self())) this.#streams.transferred([slot], clock.now())
       } else {
         this.#streams.end(slot)
-        // The writes before the transfer are still acknowledged.
+        // The slot must not be reported as having another primary, or the old primary would fail
+        // the writes from before the transfer that wait for an acknowledgement.
         receiver.streamedSlots.delete(slot)
         table.take(slot, term)
         taken.add(slot)
@@ -363,7 +390,7 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
-  /** The set of in-sync copies may have changed. The primaries concerned learn of it soon. */
+  /** Called when the set of in-sync copies may have changed. Soon tells the affected primaries. */
   statusChanged(): void {
     for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
   }
@@ -381,8 +408,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Copies whose primary is alive but silent, or has never streamed, are no longer in sync. Runs
-   * once a second, and when a member returns that was declared dead.
+   * Marks copies as out of sync if their primary is alive but silent, or has never streamed. Runs
+   * once a second, and for each new cluster view.
    */
   markSilentOutOfSync(nowMs: number): void {
     const { members, table } = this.#context
@@ -398,9 +425,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Maximum age of this member's copy in ms: it contains everything that its primary had written at
-   * that time. Infinite without an in-sync copy.
-   * The slot had no other primary within that time, except during a network partition.
+   * The maximum age of this member's copy in ms: the copy has everything that its primary wrote
+   * before then. Infinite unless the copy is in sync. The slot has had no other primary since then,
+   * except during a network partition.
    */
   staleMs(slot: number, nowMs: number): number {
     const { table } = this.#context

@@ -81,7 +81,9 @@ export class PrimaryWrites {
     else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark)
   }
 
-  /** Called when the store has evicted or expired an entry. A primary has its replicas remove it. */
+  /**
+   * Called when the store has evicted or expired an entry. A primary has its replicas remove it.
+   */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
@@ -91,7 +93,8 @@ export class PrimaryWrites {
 
   /** Reports an entry that was invalidated by a tag, without a keyspace notification. */
   onEntryInvalidated(entry: Entry, slot: number): void {
-    // A migrating slot counts too, because its transfer can be reverted without a listener's `reset`.
+    // A migrating slot counts too, because its transfer can be reverted without a listener's
+    // `reset`.
     if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
       this.#changes.report(entry, EventCode.PlainDelete)
   }

@@ -10,7 +10,10 @@ export interface ReplicaCopy {
   readonly complete: boolean
 }
 
-/** A member's two possible entries in a list of copies. */
+/**
+ * The two objects that can describe a member's copy, shared by all slots, and the test that chooses
+ * between them.
+ */
 interface MemberCopies {
   readonly isInSync: (slot: number, own: boolean) => boolean
   readonly complete: ReplicaCopy
@@ -20,7 +23,7 @@ interface MemberCopies {
 /** The replication from this member to one replica. */
 export interface ReplicaInfo {
   readonly name: string
-  /** Time since the last acknowledgement while something waits for one, else 0. */
+  /** Time since the replica's last acknowledgement, or 0 if it has no backlog. */
   readonly lagMs: number
   readonly backlogBytes: number
   readonly incompleteSlots: number
@@ -45,9 +48,10 @@ export class ReplicationInfo {
   }
 
   /**
-   * Returns a function that lists the copies of a slot, without its owner, in preference order. For
-   * this member's slots, the replicas have reported whether they are in sync. For others, their
-   * routing tables have. Valid for one turn of the event loop. Equal elements are the same object.
+   * Returns a function that lists the replicas of a slot in preference order. For this member's
+   * slots, the replicas have reported whether they are in sync. For other slots, their routing
+   * tables tell. The function is valid for one turn, and returns the same object for equal
+   * elements.
    */
   copies(): (slot: number) => ReplicaCopy[] {
     const { table } = this.#context
@@ -63,13 +67,13 @@ export class ReplicationInfo {
         if (member !== undefined) copies.push(member.isInSync(slot, own) ? member.complete : member.partial)
       }
       for (let rank = 0; rank < view.copyCount; rank++) add(view.ring.at(slot, rank))
-      // Temporary replicas.
+      // Add the temporary replicas, which only the slot's primary knows of.
       if (own) for (const { peer } of this.#replicas.of(slot)) if (!view.isAssigned(slot, peer.name)) add(peer.name)
       return copies
     }
   }
 
-  /** The slot was transferred away and its new owner has not confirmed yet. */
+  /** Whether this member has transferred the slot, and its new owner has not confirmed that yet. */
   isMigrating(slot: number): boolean {
     return this.#context.table.role(slot) === Role.Migrating
   }

@@ -54,9 +54,9 @@ import { UnassignedCopies } from './unassigned-copies.ts'
 export type ReplicationStats = ReturnType<Replication['stats']>
 
 export class Replication {
-  /** The keys that this member writes as their primary. */
+  /** Samples the keys that this member writes as their primary, for the report of hot keys. */
   readonly writes: KeySampler
-  /** For reports about the cluster. */
+  /** A read-only view of replication, for reports about the cluster. */
   readonly replicationInfo: ReplicationInfo
   readonly #context: Context
   readonly #table: SlotTable
@@ -86,7 +86,7 @@ export class Replication {
   #view = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
   #closed = false
   readonly #announceRoutesSoon: () => void
-  /** A term or a role of this member has changed since the last `routesChanged`. */
+  /** Whether the slot table has changed a term or a role since the last call of `routesChanged`. */
   #ownersChanged = false
   /** Changes whenever a route may have changed. */
   routeVersion = 1
@@ -101,14 +101,16 @@ export class Replication {
       isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
         this.#ownersChanged = true
-        // The new term may be one of a process that has ended, or an earlier one of this member.
+        // The new term may need a failover: it may belong to a process that has ended, or to an
+        // earlier process of this member.
         this.#failover.markDirty()
         this.#routesSoon()
       },
       publicationChanged: (primaries) => {
         this.#scheduler.noteChange()
         this.#routingTables.changed(primaries)
-        // Second, because members confirm only the slots that they know to be this member's.
+        // The lease is renewed after the broadcast, because voters confirm only the slots that they
+        // know to be this member's.
         if (primaries) this.#lease.primariesChanged()
         this.#localReplicas.statusChanged()
       },
@@ -134,7 +136,8 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#lifecycle.isStopping || !options.reach.reachesMost,
-      // A member that has left is about to exit, and its slots would need a second failover.
+      // A member that has left takes over no slots: it is about to exit, and they would need a
+      // second failover.
       mayStartFailover: () => !this.#fence.hasLeft && options.mayStartFailover(),
       isFenced: () => this.#fence.isFenced,
       mayCopiesReturn: () =>
@@ -142,7 +145,8 @@ export class Replication {
       routesChangedSoon: () => this.#routesSoon(),
     }
     this.#context = context
-    // First, so that a new connection has the rules before the routing table.
+    // Created before the routing table broadcast, so that a new connection carries the tag rules
+    // first.
     this.#tagRules = new TagRuleSync(context)
     const streams = new SlotStreams(context)
     this.#evictions = new Evictions(context)
@@ -219,7 +223,7 @@ export class Replication {
     return this.#admission.executes(slot)
   }
 
-  /** Whether this member may write to the slot now, also if it is locked. */
+  /** Whether this member may write to the slot now. A lock on the slot does not matter. */
   acceptsWrites(slot: number): boolean {
     return this.#admission.acceptsWrites(slot)
   }
@@ -229,7 +233,7 @@ export class Replication {
     return this.#lease.delaysAny
   }
 
-  /** Locked slots execute no requests and are not transferred. */
+  /** Locks slots for a transaction. They execute no other requests and are not transferred. */
   lockSlots(slots: Iterable<number>): void {
     for (const slot of slots) this.#table.lockedSlots.add(slot)
   }
@@ -250,7 +254,10 @@ export class Replication {
     return this.#evictions.roomBytes(this.#replicas.of(slot)) > bytes
   }
 
-  /** See `Evictions.prepare`. */
+  /**
+   * Evicts up to `steps` entries so that a write of `bytes` fits into the slot's replicas. Returns
+   * false if more must be evicted.
+   */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean {
     return this.#evictions.prepare(bytes, this.#replicas.of(slot), steps)
   }
@@ -259,22 +266,22 @@ export class Replication {
     return this.#table.lockedSlots.size > 0
   }
 
-  /** What to do with a request for the slot now. */
+  /** Whether a request for the slot is executed here, waits, or is forwarded to the primary. */
   admission(slot: number): 'execute' | 'wait' | 'forward' {
     return this.#admission.decide(slot)
   }
 
-  /** From now on, the store evicts only from the slots that this member is primary of. */
+  /** Restricts the evictions of the store to the slots that this member is primary of. */
   start(): void {
     this.#context.store.ownSlots = this.#table.primarySlots
   }
 
-  /** The store has entries from disk. See `core/volume.ts`. */
+  /** Registers the copies that the store has loaded from disk. See `core/volume.ts`. */
   restored(): void {
     this.#volume.restore()
   }
 
-  /** This member does not know whether its slots were taken over, and must not execute requests. */
+  /** Whether this member must not execute requests, because its slots may have been taken over. */
   get fenced(): boolean {
     return this.#fence.isFenced
   }
@@ -284,14 +291,18 @@ export class Replication {
     return this.#fence.wasPaused
   }
 
-  /** Whether this member has keys of the slot that its owner must evict, or a better copy. */
+  /**
+   * Whether this member still has to send conflicting keys of the slot, or has a better copy than
+   * its owner. The simulation uses this to tell when a split brain is resolved.
+   */
   hasConflicts(slot: number): boolean {
     return this.#conflicts.isPending(slot) || this.#failover.hasBetterCopy(slot)
   }
 
   /**
-   * Maximum age of this member's copy in ms, at the start of this turn. A request that is executed
-   * now was sent before that. Infinite if the copy is not in sync, or while fenced.
+   * The maximum age of this member's copy in ms. It is measured at the start of this turn, because
+   * every request in the turn was sent before that. Infinite if the copy is not in sync, or while
+   * this member is fenced.
    */
   staleMs(slot: number): number {
     return this.#fence.isFenced
@@ -299,7 +310,10 @@ export class Replication {
       : this.#localReplicas.staleMs(slot, this.#context.clock.cachedNow())
   }
 
-  /** Lowers `staleMs` to the time of a round trip, as soon as the primary has responded. */
+  /**
+   * Asks the slot's primary for a heartbeat. Its arrival lowers `staleMs` to the time of a round
+   * trip.
+   */
   refreshCopy(slot: number): void {
     this.#localReplicas.refresh(slot)
   }
@@ -330,7 +344,7 @@ export class Replication {
     return this.#table.term(slot)
   }
 
-  /** Terms from the refusal of another member. */
+  /** Adopts the terms that another member has sent, for example with its refusal of a request. */
   adoptTerms(terms: ReadonlyMap<Term, SlotSet>): void {
     this.#table.batch(() => {
       for (const [term, slots] of terms) for (const slot of slots) this.#table.adopt(slot, term)
@@ -345,12 +359,15 @@ export class Replication {
     return this.#primaryWrites.write(entry, slot, handle, delta)
   }
 
-  /** Enters a key into the write log, also if its write has changed nothing. */
+  /** Adds a key to the write log. Also called for a write that has changed nothing. */
   logWrite(key: Buffer, start: number, end: number, slot: number): void {
     this.#primaryWrites.logWrite(key, start, end, slot)
   }
 
-  /** See `WriteLog.withhold`. */
+  /**
+   * Calls `write`. The write log counts its keys as acknowledged only after the returned function
+   * is called.
+   */
   unacknowledged(write: () => void): () => void {
     return this.#conflicts.log.withhold(write)
   }
@@ -384,7 +401,10 @@ export class Replication {
     this.#replicas.writeNoOp(slot)
   }
 
-  /** See `AckWaiters.spans`. */
+  /**
+   * Waits for `wanted` replicas, and reports how far back their copies have all writes. See
+   * `AckWaiters.spans`.
+   */
   replicaSpans(
     slots: readonly number[],
     wanted: number,
@@ -395,22 +415,24 @@ export class Replication {
     this.#ackWaiters.spans(slots, wanted, ageMs, timeoutMs, done)
   }
 
-  /** The store has served a read that the other copies should learn of. */
+  /** Reports a read to the other copies of the slot, so that they know the hot keys. */
   onEntryRead(entry: Entry, slot: number, accessMark: number): void {
     this.#primaryWrites.onEntryRead(entry, slot, accessMark)
   }
 
-  /** The store has removed an entry, as its primary or during a recovery. Replicas do the same. */
+  /**
+   * Called when the store has evicted or expired an entry. A primary has its replicas remove it.
+   */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     this.#primaryWrites.onEntryDropped(entry, slot, evicted)
   }
 
-  /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
+  /** Reports an entry that was invalidated by a tag, without a keyspace notification. */
   onEntryInvalidated(entry: Entry, slot: number): void {
     this.#primaryWrites.onEntryInvalidated(entry, slot)
   }
 
-  /** When the slot was last taken over without a complete copy, in ms since 1970, or 0. */
+  /** The stamp time at which the slot was last taken over without a complete copy, or 0. */
   lostStampMs(slot: number): number {
     return this.#lostSlots.lostStampMs(slot)
   }
@@ -423,7 +445,7 @@ export class Replication {
     return this.#table.isPrimary(slot)
   }
 
-  /** The version of the set of slots that this member is primary of. */
+  /** Increases with every change of the slots that this member is primary of. */
   get primaryVersion(): number {
     return this.#table.primaryVersion
   }
@@ -448,7 +470,8 @@ export class Replication {
   }
 
   memberPresent(peer: PeerIdentity): void {
-    // Gossip also reports changes of members that are present already.
+    // A member is new only if it has no stream yet, because gossip also reports changes of known
+    // members.
     this.#stability.memberPresent(this.#replicas.sender(peer) === undefined)
     this.#replicas.memberPresent(peer)
     this.#fence.onStreamsChanged()
@@ -463,47 +486,50 @@ export class Replication {
     this.#routesSoon()
   }
 
-  /** Gossip has announced the version of a member's routing table. */
+  /** Called when gossip announces the version of a member's routing table. */
   memberTableVersion(peer: PeerIdentity, version: number): void {
     this.#routingTables.onVersionAnnounced(peer, version)
   }
 
   /**
-   * Another member had declared this one dead. Slots may have changed their owners since, so no
-   * replica counts as in sync.
+   * Called when this member learns that another one had declared it dead. Slots may have changed
+   * their owners since, so none of its copies counts as in sync.
    */
   onDeclaredDead(): void {
     this.#failover.cancelAll()
     this.#localReplicas.markAllOutOfSync()
   }
 
-  /** This member begins to transfer its slots away. */
+  /** Begins to transfer this member's slots to other members. */
   leave(): void {
     this.#lifecycle.leave()
     this.#replicas.markDirty()
   }
 
-  /** The limit or the eviction policy has changed. The primaries learn of it at once. */
+  /**
+   * Reports this member's memory to all primaries at once, after its limit or eviction policy has
+   * changed.
+   */
   reportMemory(): void {
     this.#localReplicas.acknowledge()
   }
 
-  /** Ends the pacing of transfers. */
+  /** Ends the pacing of transfers, so that a stopping member finishes in time. */
   hurry(): void {
     this.#transfer.hurry()
   }
 
-  /** See `Fence.onLeft`. */
+  /** Fences this member for good, because it announces that it has left the cluster. */
   onLeft(): void {
     this.#fence.onLeft()
   }
 
-  /** Must be called before `close`, at a stop in order. See `Volume.onLeft`. */
+  /** Records the positions of the copies on disk. A planned stop must call this before `close`. */
   recordStop(): void {
     this.#volume.onLeft()
   }
 
-  /** See `Failover.force`. */
+  /** Lets the slots without an owner stop waiting for absent members. Returns their number. */
   forceFailover(): number {
     return this.#failover.force()
   }
@@ -514,8 +540,7 @@ export class Replication {
   }
 
   /**
-   * Whether all copies that are assigned to this member are in sync now. A full member that has
-   * taken over slots does not wait for copies: after a restart of all, no member would be ready.
+   * Whether all copies that are assigned to this member are in sync, so that it can become ready.
    */
   hasAssignedCopies(): boolean {
     return this.#lifecycle.hasAssignedCopies()
@@ -528,7 +553,7 @@ export class Replication {
     }
   }
 
-  /** Returns the time until the next tick in ms. */
+  /** Runs the periodic work that is due. Returns the time until the next tick, in ms. */
   tick(): number {
     return this.#scheduler.tick()
   }
@@ -545,7 +570,7 @@ export class Replication {
     this.#routingTables.close()
   }
 
-  /** Counters end with `Total` and count from the start of this process. */
+  /** The figures for metrics. Names that end with `Total` count from the start of this process. */
   stats() {
     return {
       primarySlots: this.#table.primaries,
@@ -598,7 +623,7 @@ export class Replication {
 
   #announceRoutes(): void {
     if (this.#closed) return
-    // The set of streams that count may have changed too.
+    // A change of owners may also have changed which copies are in sync, so the primaries are told.
     if (this.#ownersChanged) this.#localReplicas.statusChanged()
     this.#ownersChanged = false
     this.#context.routesChanged()

@@ -1,8 +1,8 @@
 /**
  * Tag rule sync: passes the rules for tags on to members that INVALIDATE did not reach.
  *
- * There are too many of these rules for the routing table. Each member therefore sends each other
- * one the rules that this process has not confirmed: regularly, and first of all on a new
+ * There are too many of these rules for the routing table. Each member therefore sends every peer
+ * the rules that the peer's process has not confirmed: regularly, and first of all on a new
  * connection.
  *
  * Observers of changes hear of each key when the store applies a rule to it. If the store needs
@@ -15,10 +15,10 @@ import type { Context } from './core/context.ts'
 import type { PeerIdentity } from './core/peers.ts'
 import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from './options.ts'
 
-/** What one process of a member was sent. */
+/** How far one process of a peer has received this member's tag rules. */
 interface Progress {
   readonly generation: number
-  /** The process has the rules up to this number. */
+  /** The peer has confirmed all rules up to this number. */
   confirmed: number
   openCalls: number
 }
@@ -27,7 +27,10 @@ export class TagRuleSync {
   readonly #context: Context
   readonly #peers = new Map<string, Progress>()
   #lastRoundMs = 0
-  /** The number of the last rule at the previous round, and at the last reset of the observers. */
+  /**
+   * The number of the newest tag rule at the previous round, which the store should have applied by
+   * now, and at the last reset of the observers.
+   */
   #due = 0
   #reset = 0
 

@@ -25,7 +25,7 @@ export interface UnassignedCopyParts {
 }
 
 export class UnassignedCopies {
-  /** Whether the last review has found any. */
+  /** Whether the last review has found any unassigned copies. */
   exist = false
   /** Calls `review` at the end of this turn. */
   readonly reviewSoon: () => void
@@ -41,7 +41,7 @@ export class UnassignedCopies {
     )
   }
 
-  /** O(slots). */
+  /** Finds the unassigned copies, and asks their owners whether they may be deleted. O(slots). */
   review(): void {
     const { members, self, table, view } = this.#context
     const endOf: RangeEnd = (from, to) => this.#parts.streams.rangeEnd(from, view().ring.rangeEnd(from, to))
@@ -63,7 +63,9 @@ export class UnassignedCopies {
     })
   }
 
-  /** On the owner: selects the slots whose replicas are in sync and have acknowledged all writes. */
+  /**
+   * On the owner: selects the slots whose replicas are in sync and have acknowledged all writes.
+   */
   #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
     const nowMs = this.#context.clock.now()
     const deletable = new SlotSet()

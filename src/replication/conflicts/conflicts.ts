@@ -1,12 +1,14 @@
 /**
- * Conflicts: what becomes of the writes of a history that has lost, after a partition or a pause.
+ * Conflicts: resolves a split brain. After a partition or a pause, a deposed primary may have
+ * acknowledged writes that the winning history of the slot lacks.
  *
- * Their values are discarded with the copy. The member that has acknowledged them sends their keys
- * to the owner of the slot, and the owner evicts these keys: its values may be older than a write
+ * The values of these writes are discarded with the copy. The deposed primary sends their keys to
+ * the owner of the slot. The owner evicts these keys, because its values may be older than a write
  * that a client relies on. Keys that the eviction policy protects stay as they are.
  *
- * Where the members were divided in half, no side is the majority. If the owner has then written
- * nothing since the histories forked, it says so, and the deposed primary takes the slot back.
+ * If a partition divided the members in half, no side is the majority. If the owner has then
+ * written nothing since the histories forked, it says so, and the deposed primary takes the slot
+ * back.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -34,39 +36,48 @@ import { WriteLog, type WrittenKeys } from './write-log.ts'
 export interface ConflictParts {
   /** Evicts an entry of a slot that this member is primary of, in all copies. */
   readonly evict: (entry: Entry, slot: number) => void
-  /** Makes this member primary again, with the copies that it has. */
+  /** Makes this member primary of the slots again, with the copies that it still has. */
   readonly takeBack: (slots: SlotSet) => void
 }
 
-/** A deposed primary asks whether `term` has had writes since `forkStampMs`, in ms since 1970. */
+/**
+ * A deposed primary's claim to take a slot back. It succeeds if the primary under `term` has not
+ * written to the slot since `forkStampMs`.
+ */
 interface Claim {
   readonly term: Term
   readonly forkStampMs: number
 }
 
-/** What one call says about one slot. */
+/** The part of a `ConflictingKeys` call that concerns one slot. */
 interface Part {
   readonly slot: number
-  /** 0 without a claim. */
+  /** When the histories forked, if the caller claims the slot back. 0 if it does not. */
   readonly forkStampMs: number
   readonly keys: readonly Buffer[] | 'all'
 }
 
 export class Conflicts {
-  /** Keys that were evicted here, and keys whose other value was dropped instead. */
+  /**
+   * Counts of conflicting keys: evicted here, or protected, so that the deposed primary's write was
+   * dropped instead.
+   */
   evictedTotal = 0
   droppedTotal = 0
   readonly log: WriteLog
   readonly #context: Context
   readonly #parts: ConflictParts
-  /** No other history can lack the writes before this time, in ms since 1970. */
+  /** Every history has the writes before this stamp time, so these cannot conflict. */
   #sharedStampMs = 0
-  /** By slot with a new history: from which stamp on it may lack writes. Until the turn ends. */
+  /**
+   * By slot that got a new history in this turn: the stamp from which that history may lack this
+   * member's writes.
+   */
   readonly #forks = new Map<number, Stamp>()
-  /** By slot: the keys that its owner has not confirmed. */
+  /** By slot: the conflicting keys that this member still has to send to the slot's owner. */
   readonly #unsent = new Map<number, WrittenKeys>()
   readonly #claims = new Map<number, Claim>()
-  /** The last partition has left this member with exactly half of the members. */
+  /** Whether the last partition left this member on a side with half of the members. */
   #wasHalf = false
   #isSending = false
   #calls = 0
@@ -81,7 +92,7 @@ export class Conflicts {
     context.calls.handle(CallKind.ConflictingKeys, (_from, body, respond) => respond?.(this.#receive(body)))
   }
 
-  /** Whether keys of the slot, or of any slot, have yet to reach their owner. */
+  /** Whether conflicting keys of the slot, or of any slot, have yet to reach their owner. */
   isPending(slot?: number): boolean {
     if (slot === undefined) return this.#forks.size + this.#unsent.size > 0
     return this.#forks.has(slot) || this.#unsent.has(slot)
@@ -92,7 +103,10 @@ export class Conflicts {
     return this.#claims.size > 0 && sameTerm(this.#claims.get(slot)?.term ?? null, this.#context.table.term(slot))
   }
 
-  /** `isCalm`: all members have been in contact for some time. */
+  /**
+   * Trims the write log and sends pending keys. `isCalm` means that all members have been in
+   * contact for `CALM_MS`.
+   */
   tick(isCalm: boolean): void {
     const quorum = this.#context.view().quorum()
     if (isCalm || quorum !== 'most') this.#wasHalf = quorum === 'half'
@@ -103,10 +117,13 @@ export class Conflicts {
     this.#send()
   }
 
-  /** The slot has got a term of another history. Called before this member gives up its role. */
+  /**
+   * Notes the writes of this member that the history of the slot's new `term` may lack. Called
+   * before this member gives up its role.
+   */
   onHistoryChanged(slot: number, before: Term, term: Term): void {
     const { partition, table } = this.#context
-    // The slot returns to the history that this member has written to.
+    // No write is lost if the slot returns to the history of this member's own copy.
     if (sameHistory(table.copyTerm(slot) ?? before, term)) return
     const isDirect = sameProcess(term.history.source, before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
@@ -123,9 +140,10 @@ export class Conflicts {
   }
 
   /**
-   * A rule has arrived after this primary has written entries above its stamp. They may have been
-   * derived from values that the rule covers, so they are removed too. Protected ones are removed
-   * only if `isRequest`: the request for the rule has not been answered yet.
+   * Handles an invalidation rule that arrives after this primary has written entries above the
+   * rule's stamp. These entries may be derived from invalidated values, so they are evicted too.
+   * Protected entries are evicted only if `isRequest`, which means that the client still waits for
+   * the response.
    */
   onLateRule(rule: InvalidationRule, isRequest: boolean): void {
     const { store, table } = this.#context
@@ -139,7 +157,7 @@ export class Conflicts {
     for (const slot of table.primarySet()) if (store.slotNewestMs(slot) > rule.ms) since.set(slot, rule)
     const written = this.log.keysSince(since, 'all')
     for (const slot of since.keys()) {
-      // The log lacks the writes of earlier primaries.
+      // If the term began after the rule, the write log lacks the writes of the earlier primary.
       const keys = table.knownTerm(slot).ms >= rule.ms ? 'all' : (written.get(slot) ?? [])
       if (keys === 'all') this.#evictAll(slot, selects)
       else for (const key of keys) this.#evictIf(Buffer.from(key, 'latin1'), slot, selects)
@@ -162,7 +180,9 @@ export class Conflicts {
     this.#send()
   }
 
-  /** Sends one call at a time. What fails is repeated at the next tick. */
+  /**
+   * Sends conflicting keys to an owner, one call at a time. The next tick repeats a failed call.
+   */
   #send(): void {
     if (this.#isSending || this.#unsent.size === 0) return
     const { clock, members, relayedCalls, self, table } = this.#context
@@ -170,7 +190,7 @@ export class Conflicts {
     const owners = table
       .owners()
       .filter((one) => !members.isGone(one.name, one.generation) && slots.copy().retainAll(one.slots).size > 0)
-    // In turn, so that an owner that does not respond does not block the others.
+    // The owners are called round robin, so that an unresponsive one does not block the others.
     const owner = owners[this.#calls++ % owners.length]
     if (owner === undefined) return
     const parts = this.#nextParts(slots.retainAll(owner.slots))
@@ -206,7 +226,10 @@ export class Conflicts {
     return parts
   }
 
-  /** Handles the response to `parts`. Returns whether anything was settled. */
+  /**
+   * Handles the owner's response: it has evicted the keys of the `applied` slots, and has not
+   * written to the `idle` ones. Returns whether any slot made progress.
+   */
   #settle(parts: readonly Part[], applied: SlotSet, idle: SlotSet): boolean {
     const takenBack = new SlotSet()
     for (const { slot, keys } of parts) {
@@ -220,12 +243,15 @@ export class Conflicts {
       if (isDone || takenBack.has(slot)) this.#unsent.delete(slot)
     }
     if (takenBack.size > 0) this.#parts.takeBack(takenBack)
-    // These new histories have all writes of this member.
+    // Taking a slot back begins a new history, but one that has all writes of this member.
     for (const slot of takenBack) this.#forks.delete(slot)
     return applied.size + idle.size > 0
   }
 
-  /** Responds with the slots whose keys were evicted, and those that the caller may take back. */
+  /**
+   * On the owner: evicts the keys that a deposed primary has sent. Responds with the slots that
+   * were handled, and with those that the caller may take back.
+   */
   #receive(body: Buffer): Buffer {
     const { hybrid, logger, store, table } = this.#context
     const [applied, idle] = [new SlotSet(), new SlotSet()]
@@ -237,11 +263,11 @@ export class Conflicts {
         continue
       }
       applied.add(slot)
-      // The keys enter the log, because this history may lose too.
+      // The keys enter this member's write log, because its history may lose later too.
       if (keys !== 'all') for (const key of keys) this.#evictKey(key, slot)
       else {
         counts.wholeSlots++
-        // The number of dropped writes is unknown.
+        // The caller did not list its keys, so the dropped writes of the whole slot count as one.
         if (!store.evictsAnyKey) this.droppedTotal++
         this.log.addSlot(slot, hybrid.last)
         this.#evictAll(slot, (entry) => store.isEvictable(entry))
@@ -262,7 +288,7 @@ export class Conflicts {
     const found = this.#found
     this.log.add(key, 0, key.length, slot, hybrid.last)
     if (databaseOf(key, 0) >= DATABASES) return
-    // A value that is being computed may be older than the write.
+    // The key's lease is evicted too: its holder may compute a value from before the lost write.
     const lease = store.mayHaveLeases(slot) ? leaseKey(key) : null
     if (lease !== null && store.peek(lease, 0, lease.length, found, slot)) this.#parts.evict(found.copy(false), slot)
     const isLive = store.peek(key, 0, key.length, found, slot) && found.isLive(hybrid.physicalMs())
@@ -286,10 +312,13 @@ export class Conflicts {
   }
 }
 
-/** Stands for the number of keys if all keys of the slot are meant. */
+/** Replaces the number of keys in a message to say that all keys of the slot conflict. */
 const ALL_KEYS = 0xffff
 
-/** Each part: u16 slot | u48 fork | u16 number of keys | the keys as blocks. */
+/**
+ * Each part is encoded as: u16 slot | u48 stamp time of the fork | u16 number of keys | the keys,
+ * each after its length.
+ */
 function encodeParts(parts: readonly Part[]): Buffer {
   const writer = new ByteWriter(1024)
   for (const { slot, forkStampMs, keys } of parts) {
@@ -300,7 +329,7 @@ function encodeParts(parts: readonly Part[]): Buffer {
   return writer.toBuffer()
 }
 
-/** Throws a `MalformedError`. */
+/** Throws a `MalformedError` if the body is invalid. */
 function decodeParts(body: Buffer): Part[] {
   const parts: Part[] = []
   for (const reader = new ByteReader(body); reader.remaining > 0; ) {

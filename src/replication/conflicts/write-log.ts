@@ -1,9 +1,10 @@
 /**
  * Write log: the keys of the latest writes of this member as a primary, with their stamps. It has
- * no values. A deposed primary needs those that it has acknowledged (`conflicts.ts`).
+ * no values. A deposed primary reports the keys of its acknowledged writes to the new owner
+ * (`conflicts.ts`).
  *
- * The log is a queue of chunks. When the oldest one is removed, only the time of the last write of
- * each slot remains of it.
+ * The log is a queue of chunks. When the oldest one is removed, the log keeps only the time of its
+ * last write to each slot.
  *
  *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
  */
@@ -15,25 +16,28 @@ import { compareStamps, type Stamp } from '../../model/version.ts'
 import { WRITE_LOG_CHUNK_BYTES } from '../options.ts'
 
 const HEADER_BYTES = 12
-/** The bit beside the slot that marks a write whose client has had no acknowledgement yet. */
+/** A flag in the slot field of a record: the write was not yet acknowledged to its client. */
 const UNACKNOWLEDGED = 0x8000
 
 interface Chunk {
   readonly records: ByteWriter
-  /** The milliseconds of its highest stamp. */
+  /** The stamp time of the latest write in the chunk. */
   lastStampMs: number
 }
 
-/** The keys of one slot, as latin1, or `all` if the log no longer has some of them. */
+/** The written keys of one slot as latin1 strings, or `all` if the log has forgotten some. */
 export type WrittenKeys = Set<string> | 'all'
 
 export class WriteLog {
   readonly #maxBytes: () => number
-  /** Oldest first. Never empty. */
+  /** The chunks of the log, oldest first. There is always at least one. */
   readonly #chunks: Chunk[] = [{ records: new ByteWriter(), lastStampMs: 0 }]
   #spare: ByteWriter | null = null
   #isWithholding = false
-  /** By slot, in ms since 1970: the last acknowledged write, and the last one without a record. */
+  /**
+   * By slot, in stamp time: the last acknowledged write, and the last write whose key the log has
+   * forgotten.
+   */
   readonly #writtenStampMs = new Float64Array(SLOT_COUNT)
   readonly #unlistedStampMs = new Float64Array(SLOT_COUNT)
 
@@ -41,7 +45,10 @@ export class WriteLog {
     this.#maxBytes = maxBytes
   }
 
-  /** Ignores a key that is too long to be stored. Allocates nothing. */
+  /**
+   * Logs a write of `key[start, end)`. Ignores a key that is too long to be stored, and allocates
+   * only when it needs a new chunk.
+   */
   add(key: Buffer, start: number, end: number, slot: number, stamp: Stamp): void {
     if (end - start > MAX_KEY_BYTES) return
     let chunk = this.#chunks.at(-1) as Chunk
@@ -53,12 +60,15 @@ export class WriteLog {
     if (!this.#isWithholding && stamp.ms > this.writtenStampMs(slot)) this.#writtenStampMs[slot] = stamp.ms
   }
 
-  /** Any key of the slot counts as written. */
+  /** Logs a write of unknown keys, so that every key of the slot counts as written. */
   addSlot(slot: number, { ms }: Stamp): void {
     this.#writtenStampMs[slot] = this.#unlistedStampMs[slot] = Math.max(ms, this.writtenStampMs(slot))
   }
 
-  /** Calls `write`. Its keys count as acknowledged only when the returned function is called. */
+  /**
+   * Calls `write`, and logs its keys as unacknowledged. Calling the returned function marks them as
+   * acknowledged.
+   */
   withhold(write: () => void): () => void {
     if (this.#isWithholding) {
       write()
@@ -81,12 +91,15 @@ export class WriteLog {
     }
   }
 
-  /** When the slot was last written, in ms since 1970, or 0. */
+  /** The stamp time of the last acknowledged write to the slot, or 0. */
   writtenStampMs(slot: number): number {
     return this.#writtenStampMs[slot] as number
   }
 
-  /** For each slot of `since`: the keys that were written at its stamp or later. O(such writes). */
+  /**
+   * Returns, for each slot in `since`, the keys that were written at the given stamp or later. The
+   * cost is linear in the number of writes since the earliest stamp.
+   */
   keysSince(
     since: ReadonlyMap<number, Stamp>,
     writes: 'acknowledged' | 'all' = 'acknowledged',
@@ -112,7 +125,7 @@ export class WriteLog {
     return written
   }
 
-  /** Frees the chunks whose writes are all older than `ms`, since 1970. */
+  /** Frees the chunks whose writes are all older than the stamp time `ms`. */
   trim(ms: number): void {
     while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastStampMs < ms) this.#removeOldest()
   }
@@ -140,9 +153,10 @@ export class WriteLog {
       const slot = reader.u16() % UNACKNOWLEDGED
       const ms = reader.u48()
       this.#unlistedStampMs[slot] = Math.max(this.#unlistedStampMs[slot] as number, ms)
-      // The write may still be acknowledged.
+      // An unacknowledged write counts too, because it may be acknowledged after its record is
+      // gone.
       this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), ms)
-      // The counter, then the key.
+      // Skip the counter of the stamp, then the key.
       reader.skip(2)
       reader.skip(reader.u16())
     }

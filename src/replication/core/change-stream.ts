@@ -4,9 +4,9 @@
  *
  * The primary of a key reports each change once, without the value: to its own listeners at once,
  * and to the members that observe it in a frame of their replication streams. A member with
- * listeners observes all others. Its acknowledgements say so, and each message of a primary that
- * has read one says that the stream contains all changes. So nothing has to be repeated when a
- * member joins or a connection breaks.
+ * listeners observes all others. Its acknowledgements say so, and a primary that has read such an
+ * acknowledgement confirms in each message that the stream contains all changes. So nothing has to
+ * be repeated when a member joins or a connection breaks.
  *
  * Changes can be missed if a stream has lost messages, if the owner of a slot has changed, or if a
  * primary has not confirmed its changes of the last `GAP_MS`. Listeners then get `reset`, once in
@@ -21,11 +21,11 @@ import { GAP_MS, OBSERVE_LINGER_MS } from '../options.ts'
 import { type PeerIdentity, sameProcess } from './peers.ts'
 import type { SlotTable } from './slot-table.ts'
 
-/** The stream to a member that observes this one. */
+/** The stream to another member that has asked for this member's key changes. */
 export interface ChangeObserver {
   /**
-   * `null`: many keys have changed. The bytes of the entry are copied. For `EventCode.Invalidated`,
-   * the key is a prefix.
+   * Sends the change of a key, and copies its bytes. A `null` entry means that any key may have
+   * changed. For `EventCode.Invalidated`, the key is a prefix.
    */
   writeChange(entry: Entry | null, event: number): void
 }
@@ -40,22 +40,33 @@ export interface ChangeStreamParts {
   readonly self: () => PeerIdentity
   readonly clock: Clock
   readonly table: Pick<SlotTable, 'owners' | 'ownerVersion'>
-  /** Until when this member has all changes of `owner`, in ms of the clock, or `-Infinity`. */
+  /**
+   * Up to which time this member has received all changes of `owner`, in monotonic ms, or
+   * `-Infinity`.
+   */
   readonly changesUntilMs: (owner: PeerIdentity) => number
-  /** Sends the other members an acknowledgement soon. */
+  /**
+   * Sends an acknowledgement in every incoming stream, which tells the primaries whether this
+   * member observes them.
+   */
   readonly acknowledge: () => void
 }
 
 export class ChangeStream {
-  /** Whether anybody wants to know of changes of this member. Checked for every write. */
+  /**
+   * Whether a local listener or another member wants this member's key changes. Every write reads
+   * this flag.
+   */
   isObserved = false
   readonly #parts: ChangeStreamParts
   readonly #listeners = new Set<ChangeListener>()
-  /** Listeners that begin when all changes arrive here. */
+  /**
+   * New listeners. They get changes once all primaries report to this member, or after `GAP_MS`.
+   */
   #waiting: Waiting[] = []
   /** The streams to members that observe this one. */
   #observers: readonly ChangeObserver[] = []
-  /** Since when this member observes the others, in ms of the clock. `null` if it does not. */
+  /** Since when this member observes the others, in monotonic ms. `null` if it does not. */
   #sinceMs: number | null = null
   #lastUsedMs = 0
   #isComplete = false
@@ -70,20 +81,20 @@ export class ChangeStream {
     })
   }
 
-  /** Whether this member observes the others. */
+  /** Whether this member asks the other members to report their key changes. */
   get observes(): boolean {
     return this.#sinceMs !== null
   }
 
   /**
-   * Reports changes to `listener` from the call of `ready` on. This is during this call if this
-   * member observes the others already or is the only one, and within `GAP_MS` otherwise. Returns a
-   * function that ends the reports.
+   * Adds a listener for key changes, and calls `ready` when the reports begin. They begin at once
+   * if this member is alone or already observes the others, and within `GAP_MS` otherwise. Returns
+   * a function that removes the listener.
    */
   observe(listener: ChangeListener, ready: () => void): () => void {
     const nowMs = this.#parts.clock.now()
     if (!this.observes) {
-      // Acknowledgements have whole milliseconds.
+      // Rounded down, because the primaries echo the times of acknowledgements in whole ms.
       this.#sinceMs = Math.floor(nowMs)
       this.#parts.acknowledge()
     }
@@ -101,34 +112,40 @@ export class ChangeStream {
     this.#updateObserved()
   }
 
-  /** A key of this member has changed. Call this only if `isObserved`. */
+  /**
+   * Reports a changed key of this member to all observers and listeners. Call this only if
+   * `isObserved`.
+   */
   report(entry: Entry, event: number): void {
     for (const observer of this.#observers) observer.writeChange(entry, event)
     if (this.#listeners.size > 0) this.#notify(entry.key, entry.keyStart, entry.keyEnd, event, entry.origin)
   }
 
   /**
-   * Many keys of this member have disappeared. Each member reports this, because a client may have
-   * read a key again before its primary had the rule.
+   * Reports that an invalidation rule has hidden keys of this member. Every member reports the rule
+   * when it applies it, because a client may have read a key again before its primary had the rule.
    */
   reportInvalidation(rule: InvalidationRule): void {
     if (rule.scope === 'database') this.reportReset()
     else this.report(new Entry().setKey(rule.prefix), EventCode.Invalidated)
   }
 
-  /** Any key of this member may have changed. */
+  /** Tells all observers and listeners that any key of this member may have changed. */
   reportReset(): void {
     for (const observer of this.#observers) observer.writeChange(null, 0)
     this.reset()
   }
 
-  /** A change of the key `buffer[start, end)` at another member. No key: any may have changed. */
+  /**
+   * Tells the listeners that another member has changed the key `buffer[start, end)`. An empty key
+   * means that any key may have changed.
+   */
   received(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
     if (start === end) this.reset()
     else if (this.#listeners.size > 0) this.#notify(buffer, start, end, event, origin)
   }
 
-  /** Changes may have been missed. Listeners hear of several resets in one turn once. */
+  /** Tells the listeners that changes may have been missed, at most once in each turn. */
   reset(): void {
     this.#resetMs = this.#parts.clock.now()
     if (this.#listeners.size > 0) this.#resetSoon()
@@ -171,7 +188,7 @@ export class ChangeStream {
 
   #notify(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
     const database = databaseOf(buffer, start)
-    // Other numbers are for entries that no client sees.
+    // Higher database numbers are for internal entries, such as leases, which no client sees.
     if (database >= DATABASES) return
     const key = buffer.toString('latin1', buffer[start] === 0 ? start + PREFIX_BYTES : start, end)
     if (event === EventCode.Invalidated) {

@@ -10,7 +10,7 @@ import type { PeerCalls, PeerIdentity } from './peers.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 
-/** What replication needs to know about other members. `ClusterMembers` implements it. */
+/** The state of the other members, as replication needs it. `ClusterMembers` implements this. */
 export interface Members {
   /** Whether this process of a member has ended. False for an unknown process. */
   isGone(name: string, generation: number): boolean
@@ -20,16 +20,19 @@ export interface Members {
   unreachable(): readonly string[]
   /** Whether an expected member is not live, even if it is known to be stopped. */
   isAnyAbsent(): boolean
-  /** Whether this member runs alone, and may still be told to join a cluster. */
+  /** Whether this member runs alone outside Kubernetes, and may still be told to join a cluster. */
   isStandalone(): boolean
-  /** The members that are expected or may be running, including this one. */
+  /**
+   * The voters for the majority lease: all members that are expected or may be running, including
+   * this one.
+   */
   voters(): ListedVoters
 }
 
 export interface ListedVoters {
-  /** By name. False if no process with this name can own slots now. */
+  /** By name of a voter: whether a process with this name may be running and own slots. */
   readonly mayRun: ReadonlyMap<string, boolean>
-  /** Whether discovery has responded. */
+  /** Whether discovery has responded. Until then, the list may lack any number of voters. */
   readonly isLoaded: boolean
 }
 
@@ -40,27 +43,27 @@ export interface ReplicationOptions {
   readonly logger: Logger
   readonly store: SlotStore
   readonly calls: PeerCalls
-  /** Calls that use a third member if the direct connection is broken. */
+  /** Like `calls`, but through a third member if the direct connection is broken. */
   readonly relayedCalls: Pick<PeerCalls, 'call'>
   readonly members: Members
-  /** With `refuse`, a primary needs a majority lease. */
+  /** The option `--partition`. With `refuse`, a primary needs a majority lease to write. */
   readonly partition: 'serve' | 'refuse'
   /**
-   * Whether a failover may start. Not before the first exchange with another member, unless this
-   * member is the only expected one.
+   * Whether a failover may start. False until this member has met another one, unless it is the
+   * only expected member.
    */
   readonly mayStartFailover: () => boolean
   /** How long a slot that never had an owner waits for expected members, in ms. */
   readonly startWaitMs: number
   /** Whether this member can stream to most live members. */
   readonly reach: { readonly reachesMost: boolean }
-  /** Routes may have changed, so waiting requests are tried again. Called once for many changes. */
+  /** Called once after a series of route changes, so that waiting requests are tried again. */
   readonly routesChanged: () => void
-  /** The primary has removed an entry, and so has this replica. The entry may be a tombstone. */
+  /** Called when this replica removes an entry, or a tombstone, that its primary has removed. */
   readonly replicaDropped: (entry: Entry) => void
-  /** The key of the entry is missing because a deposed primary has written it. */
+  /** Called when the key of the entry is missing here because a deposed primary has written it. */
   readonly conflicted: (entry: Entry) => void
-  /** The routing table has a new version, which gossip announces. */
+  /** Called when this member's routing table has a new version, which gossip must announce. */
   readonly tablePublished: (version: number) => void
 }
 
@@ -70,13 +73,13 @@ export interface Context extends ReplicationOptions {
   readonly changes: ChangeStream
   readonly view: () => ClusterView
   /**
-   * This member transfers all slots and accepts none: it is stopping, or it cannot stream to most
-   * members.
+   * Whether this member gives away its slots and accepts none, because it is stopping or cannot
+   * stream to most members.
    */
   readonly leaving: () => boolean
   /**
-   * Whether this member must not act as an owner. Must be checked with every event, which may be
-   * the first one after a pause.
+   * Whether this member must not act as a primary (`fence.ts`). Every event handler must check
+   * this, because its event may be the first one after a pause of the process.
    */
   readonly isFenced: () => boolean
   /** Whether an absent member may still have copies, in its memory or on its volume. */

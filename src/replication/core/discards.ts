@@ -3,9 +3,9 @@
  * limited amount of this work, because many slots may be due at once, and a database that is not
  * sharded can have millions of entries in one.
  *
- * Until then, the copy still has entries that do not count. So it is not filled, found equal to
- * another one, transferred or taken over. Entries with later versions than the slot has had
- * are kept.
+ * Until a discard has finished, the copy still has obsolete entries. So it receives no snapshot,
+ * equals no other copy, and is neither transferred nor taken over. A discard keeps the entries that
+ * are newer than anything the slot had when the discard began.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -17,14 +17,17 @@ import type { SlotStore } from './slot-store.ts'
 
 export interface Selection {
   readonly selects: (entry: Entry) => boolean
-  /** Removes a selected entry, which has no value here. Default: only from the store. */
+  /**
+   * Removes a selected entry, which is passed without its value. By default, the entry is only
+   * dropped from the store.
+   */
   readonly remove?: (entry: Entry) => void
 }
 
 interface Discard {
-  /** `null`: all entries, in one step. */
+  /** The entries to remove. `null` removes the whole slot in one step. */
   readonly selection: Selection | null
-  /** Later versions were written after the discard began. */
+  /** Entries with a higher stamp were written after the discard began, and are kept. */
   readonly until: Stamp
   position: number | null
 }
@@ -35,7 +38,7 @@ export class Discards {
   /** The slots with a pending discard. Must not be modified. */
   readonly slots = new SlotSet()
   readonly #store: SlotStore
-  /** By slot, in the order in which they were begun. */
+  /** The unfinished discards of each slot, oldest first. */
   readonly #pending = new Map<number, Discard[]>()
   #examinedInTurn = 0
   readonly #continueSoon: () => void
@@ -48,10 +51,14 @@ export class Discards {
     })
   }
 
-  /** Without a selection, `finish` must be called before the slot gets a further entry. */
+  /**
+   * Begins to remove the selected entries of the slot, or all of them. Without a selection, the
+   * caller must call `finish` before it stores another entry in the slot.
+   */
   begin(slot: number, selection: Selection | null = null): void {
     const entries = this.#store.slotEntries(slot)
-    // The disk may still have expired entries, whose versions would hide those of the next copy.
+    // Logged even for an empty slot: the disk may still have expired entries, whose versions would
+    // hide the entries of the next copy.
     if (selection === null) this.#store.log?.slotDropped(slot)
     if (entries === 0) return
     const { ms, counter } = this.#store.highestStamp
@@ -63,7 +70,10 @@ export class Discards {
     this.#continue()
   }
 
-  /** Completes the discards of the slot now, unless it is large. Returns whether none is left. */
+  /**
+   * Completes the discards of the slot now, unless it has too many entries for one turn. Returns
+   * whether the slot has no discard left.
+   */
   finish(slot: number): boolean {
     while (this.slots.has(slot) && this.#store.slotEntries(slot) <= SLOT_ENTRIES_PER_TURN) this.#step(slot)
     return !this.slots.has(slot)

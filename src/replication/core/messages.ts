@@ -12,8 +12,8 @@ import { compareStamps, type Stamp } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 
 /**
- * The routing table of a member: its slots that are in sync, and the slots it is primary of, by
- * term.
+ * The routing table of a member: the slots that it has in sync (`complete`), and those that it is
+ * primary of, by term.
  */
 export interface RoutingTableMessage {
   readonly version: number
@@ -58,7 +58,8 @@ export function decodeTerms(reader: ByteReader): Map<Term, SlotSet> {
   for (let i = 0; i < count; i++) {
     const term = decodeTerm(reader)
     const slots = SlotSet.decode(reader)
-    // Two members that transfer slots in the same millisecond can create equal terms.
+    // Two members that transfer slots in the same millisecond can create equal terms, so the slots
+    // of a repeated term are merged.
     terms.set(term, terms.get(term)?.addAll(slots) ?? slots)
   }
   return terms
@@ -75,25 +76,25 @@ export function decodeSlotSet(body: Buffer): SlotSet {
 }
 
 /**
- * What a member has of a slot. Each of its entries is one that the primary of `term` had at
- * `position`.
+ * Describes a member's copy of a slot. Every entry in the copy is one that the primary of `term`
+ * had at the stamp `position`.
  */
 export interface Copy {
   readonly term: Term
   readonly position: Stamp
-  /** It has all entries that the primary had then. */
+  /** Whether the copy has all entries that the primary had at `position`. */
   readonly isComplete: boolean
-  /** It was loaded from disk. */
+  /** Whether the copy was loaded from disk and has not followed a primary since. */
   readonly isRestored: boolean
 }
 
 export interface SlotStatus {
-  /** The highest term that the member knows. */
+  /** The highest term that the responding member knows for the slot. */
   readonly term: Term | null
   readonly copy: Copy | null
   /**
-   * Until when the member knows that the slot was in use, in ms since 1970: now if it knows a term,
-   * else the last time on its volume, or 0.
+   * The latest stamp time at which the member knows that the slot was in use. This is the present
+   * if it knows a term, otherwise the last time recorded in its data directory, or 0.
    */
   readonly seenStampMs: number
 }
@@ -109,7 +110,8 @@ interface StatusGroup {
 }
 
 export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus): Buffer {
-  // By the term of the copy, or the known one. Most slots of a term have the same status.
+  // Slots with equal statuses are encoded together. The groups are looked up by term, because most
+  // slots of a term have the same status.
   const byTerm = new Map<Term | null, StatusGroup[]>()
   for (const slot of slots) {
     const status = statusOf(slot)
@@ -142,11 +144,14 @@ function isSameStatus({ term, copy, seenStampMs }: SlotStatus, other: SlotStatus
   )
 }
 
-/** A response. A failover holds one of each member, so it has no object for each slot. */
+/**
+ * One member's response to a `SlotStatus` call. Slots share their status objects, because a
+ * failover keeps the responses of all members in memory.
+ */
 export class SlotStatuses {
-  /** The different statuses. */
+  /** The distinct statuses in the response. */
   readonly all: SlotStatus[] = []
-  /** By slot: an index into `all` plus one, or 0. */
+  /** By slot: the index of its status in `all` plus one, or 0 if it has no status. */
   readonly #numbers = new Uint16Array(SLOT_COUNT)
 
   add(status: SlotStatus, slots: SlotSet): void {
@@ -155,7 +160,7 @@ export class SlotStatuses {
     else for (const slot of slots) this.#numbers[slot] = number
   }
 
-  /** `undefined` if the slot is not in the response. */
+  /** Returns the status of the slot, or `undefined` if the response does not include the slot. */
   get(slot: number): SlotStatus | undefined {
     const number = this.#numbers[slot] as number
     return number === 0 ? undefined : this.all[number - 1]

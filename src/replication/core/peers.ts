@@ -16,8 +16,8 @@ export function sameProcess(a: PeerIdentity | null, b: PeerIdentity | null): boo
 export interface PeerLink {
   readonly peer: PeerIdentity
   /**
-   * Queues a message. With `headroom` free bytes before it, the message is not copied and must not
-   * change until it is acknowledged.
+   * Queues a message. If its buffer has `headroom` free bytes before it, the message is not copied,
+   * and must not change until the peer has acknowledged it.
    */
   send(message: Buffer, headroom?: number): void
   /** Closes the connection. The `closed` event follows in a later turn of the event loop. */
@@ -31,7 +31,10 @@ export interface PeerLinkEvents {
 
 export interface PeerCalls {
   isOpen(name: string): boolean
-  /** `failure` is null if `body` is a response. */
+  /**
+   * Sends a request to a member. `done` gets the response and a `null` failure, or a failure and no
+   * body.
+   */
   call(
     name: string,
     kind: CallKind,

@@ -12,7 +12,10 @@ import type { StoreLog } from '../../model/store-log.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp, Version } from '../../model/version.ts'
 
-/** The entry was applied, was already there, was older than the stored one, or found no memory. */
+/**
+ * The result of storing an entry: it was stored, was already there, was older than the stored one,
+ * or did not fit into memory.
+ */
 export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 
 export interface SlotStore {
@@ -67,12 +70,15 @@ export interface SlotStore {
   forgetRules(nowMs: number, keepsOld: boolean): void
 }
 
-/** The digest of a slot, or `null` if it includes entries that a rule has hidden. */
+/**
+ * The digest of a slot's entries. `null` if the store has invalidated entries left to remove, and
+ * the slot has too many entries to compute its digest without them in one turn.
+ */
 export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
   return store.hasHiddenEntries && store.slotEntries(slot) > SLOT_ENTRIES_PER_TURN ? null : store.slotDigest(slot)
 }
 
-/** The memory of the entries of these slots. */
+/** The memory that the entries of these slots use, in bytes. */
 export function bytesOf(store: SlotStore, slots: SlotSet): number {
   let bytes = 0
   for (let slot = slots.next(0); slot < SLOT_COUNT; slot = slots.next(slot + 1)) bytes += store.slotBytes(slot)

@@ -3,8 +3,8 @@
  *
  * For each slot, the table has the highest known term, the role of this member, and the state of
  * its copy. A copy has the term of the primary that it last followed, and only entries of that
- * primary. It is complete if it has all of them, and in sync while that primary owns the slot and
- * is heard.
+ * primary. A copy is complete if it has all entries of that primary, and in sync while that primary
+ * also owns the slot and is not silent.
  *
  * `ROLE_CHANGES` lists the legal changes of role. Any other change fails an assertion.
  */
@@ -23,14 +23,14 @@ export const Role = {
   None: 0,
   /** The only role that executes requests. */
   Primary: 1,
-  /** The slot was transferred, and its new owner has not confirmed that yet. */
+  /** This member has transferred the slot, and the new owner has not confirmed that yet. */
   Migrating: 2,
 } as const
 export type Role = (typeof Role)[keyof typeof Role]
 
 /** The legal changes of role, by the method of `SlotTable` that makes them. */
 const ROLE_CHANGES = {
-  // After a transfer to this member, a failover, or a transfer that was reverted.
+  // A member takes a slot after a transfer to it, in a failover, or to revert its own transfer.
   take: { from: [Role.None, Role.Migrating], to: Role.Primary },
   beginMigration: { from: [Role.Primary], to: Role.Migrating },
   endMigration: { from: [Role.Migrating], to: Role.None },
@@ -38,31 +38,34 @@ const ROLE_CHANGES = {
 } satisfies Record<string, { from: Role[]; to: Role }>
 
 export interface SlotTableEvents {
-  /** The time in ms of the clock. */
+  /** The monotonic time in ms. */
   nowMs(): number
   /** Whether this process of a member has ended. */
   isGone(name: string, generation: number): boolean
-  /** The primary of some slot changed, or the first term of a slot became known. */
+  /** Called when the primary of a slot changes, or the first term of a slot becomes known. */
   routesChanged(): void
-  /** The routing table that this member publishes changed. */
+  /**
+   * Called when the routing table that this member publishes has changed. `primaries` is true if
+   * the slots or terms of this member as a primary have changed too.
+   */
   publicationChanged(primaries: boolean): void
   /**
-   * Another member is primary under a higher term. This member has stopped executing requests for
-   * the slot.
+   * Called when another member has become primary under the higher term `by`. This member has
+   * already stopped executing requests for the slot.
    */
   onDeposed(slot: number, before: Term, by: Term): void
-  /** The slot has a term of another history. This member still has its role. */
+  /** Called when the slot gets a term of another history, before this member's role changes. */
   onHistoryChanged(slot: number, before: Term, by: Term): void
 }
 
-/** One process of a member, and the slots whose highest known term it has. */
+/** One process of a member, and the slots that it owns according to their highest known terms. */
 export interface SlotOwner {
   readonly name: string
   readonly generation: number
   readonly slots: SlotSet
 }
 
-/** Collects the events of a change of many slots. */
+/** The events that `SlotTable.batch` has deferred until its end. */
 interface PendingEvents {
   routes: boolean
   publication: boolean
@@ -72,13 +75,21 @@ interface PendingEvents {
 const NO_SLOTS = new SlotSet()
 
 export class SlotTable {
-  /** Slots of a transaction over several slots. They are not transferred while it runs. */
+  /**
+   * The slots that a transaction over several slots has locked. They are not transferred meanwhile.
+   */
   readonly lockedSlots = new SlotSet()
-  /** Copies from disk that have not followed a primary yet. Must not be modified. */
+  /**
+   * The slots whose copy was loaded from disk and has not followed a primary yet. Must not be
+   * modified.
+   */
   readonly restored = new SlotSet()
-  /** Must not be modified. */
+  /** The slots of which this member has a complete copy. Must not be modified. */
   readonly completeCopies = new SlotSet()
-  /** Copies whose term or completeness has changed. `Volume` removes those that it has recorded. */
+  /**
+   * The slots whose copy has changed its term or completeness. `Volume` removes a slot from this
+   * set when it has recorded the change on disk.
+   */
   readonly changedCopies = new SlotSet()
   readonly #events: SlotTableEvents
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
@@ -86,7 +97,9 @@ export class SlotTable {
   readonly #copyTerms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #roles = new Uint8Array(SLOT_COUNT)
   readonly #hasCopy = new Uint8Array(SLOT_COUNT)
-  /** Derived from the arrays above and kept up to date, because requests read it. */
+  /**
+   * The slots of each owner. Derived from `#terms` and kept up to date, because requests read it.
+   */
   #owners: SlotOwner[] = []
   /** Slots without a known term. Must not be modified. */
   readonly unowned = SlotSet.all()
@@ -95,20 +108,20 @@ export class SlotTable {
   readonly primarySlots = new SlotSet()
   /** Number of slots that were transferred and whose new owner has not confirmed yet. */
   migrating = 0
-  /** Slots in which this member is primary or migrating. Must not be modified. */
+  /** The slots that this member is primary of, or is transferring. Must not be modified. */
   readonly activeSlots = new SlotSet()
   /** Increases with every change of the set of primary slots. */
   primaryVersion = 1
   #pending: PendingEvents | null = null
   readonly #failedOverMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
-  /** Increases whenever a slot changes its owner, as far as known. */
+  /** Increases whenever this member learns that a slot has changed its owner. */
   ownerVersion = 0
 
   constructor(events: SlotTableEvents) {
     this.#events = events
   }
 
-  /** Runs `change` and reports its events once at the end. */
+  /** Runs `change`, and reports the changes of routes and of the routing table once at its end. */
   batch(change: () => void): void {
     const before = this.#pending
     this.#pending ??= { routes: false, publication: false, primaries: false }
@@ -126,15 +139,18 @@ export class SlotTable {
     return this.#terms[slot] ?? null
   }
 
-  /** For runs with the same term. */
+  /** Returns the end of the range of slots from `from` that have the same term, at most `to`. */
   readonly termRangeEnd: RangeEnd = (from, to) => sameUntil(this.#terms, from, to)
 
-  /** For runs with the same role. */
+  /** Returns the end of the range of slots from `from` that have the same role, at most `to`. */
   roleRangeEnd(from: number, to: number): number {
     return sameNumberUntil(this.#roles, from, to)
   }
 
-  /** For runs with the same `hasCopy` and `copyTerm`. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same `hasCopy` and `copyTerm`,
+   * at most `to`.
+   */
   copyRangeEnd(from: number, to: number): number {
     return sameUntil(this.#copyTerms, from, sameNumberUntil(this.#hasCopy, from, to))
   }
@@ -162,7 +178,10 @@ export class SlotTable {
     return this.#roles[slot] === Role.Primary
   }
 
-  /** Whether this member is primary of the slot, or may be again because its transfer is open. */
+  /**
+   * Whether this member is primary of the slot, or may become it again because its transfer is not
+   * confirmed yet.
+   */
   holds(slot: number): boolean {
     return this.#roles[slot] === Role.Primary || this.#roles[slot] === Role.Migrating
   }
@@ -178,8 +197,8 @@ export class SlotTable {
   }
 
   /**
-   * When the slot last got a term of another history, in ms of the clock, or
-   * `-Infinity`. Earlier writes may be lost.
+   * When the slot last got a term of another history, in monotonic ms, or `-Infinity`. Writes
+   * before that time may be lost.
    */
   failedOverMs(slot: number): number {
     return this.#failedOverMs[slot] as number
@@ -193,12 +212,18 @@ export class SlotTable {
     return this.#inSync.size
   }
 
-  /** True from the first stream or entry of the slot until its copy is deleted. */
+  /**
+   * Whether this member has a copy of the slot. True from the slot's first stream or entry until
+   * the copy is deleted.
+   */
   hasCopy(slot: number): boolean {
     return this.#hasCopy[slot] === 1
   }
 
-  /** `null` without a copy, and for entries of unknown origin from damaged files. */
+  /**
+   * The term of the primary that the copy last followed. `null` without a copy, and for entries
+   * from damaged files, whose origin is unknown.
+   */
   copyTerm(slot: number): Term | null {
     return this.#copyTerms[slot] ?? null
   }
@@ -212,12 +237,14 @@ export class SlotTable {
     this.restored.add(slot)
   }
 
-  /** The copy belongs to `term` from now on. It stays as complete as it is. */
+  /**
+   * Records that the copy follows the primary of `term` from now on. Its completeness is unchanged.
+   */
   copyFollows(slot: number, term: Term): void {
     this.#setCopy(slot, term, this.isCopyComplete(slot))
   }
 
-  /** The copy has lost entries, or has missed some. */
+  /** Marks the copy as partial and out of sync, because it has lost or missed entries. */
   copyIncomplete(slot: number): void {
     if (this.isCopyComplete(slot)) this.changedCopies.add(slot)
     this.completeCopies.delete(slot)
@@ -231,13 +258,13 @@ export class SlotTable {
   }
 
   /**
-   * A member owns the slot under `term`. Returns true if this term replaces the known one.
+   * Learns that a member owns the slot under `term`. Returns true if `term` replaces the known one.
    *
-   * Of two terms of one process, the later one wins: it has given up the other one. Otherwise the
-   * higher term wins, with one exception: if the known owner is gone, a later minority term
-   * replaces its quorum term, so that the slot can be taken over. An earlier term never does. A
-   * primary that receives such a term is deposed all the same, because the other members have
-   * writes that it lacks.
+   * Of two terms of one process, the later one wins, because the process has given up the earlier
+   * one. Otherwise the higher term wins, with an exception if only one of the two owners is gone. A
+   * later term of the live owner then wins even with a lower rank, so that the slot can be taken
+   * over. The term of the gone owner counts only if it is both higher and later, and this member is
+   * primary: it is then deposed, because other members have writes that it lacks.
    */
   adopt(slot: number, term: Term): boolean {
     const known = this.term(slot)
@@ -256,7 +283,7 @@ export class SlotTable {
     return true
   }
 
-  /** The copy has everything that was written under `term` and before. */
+  /** Marks the copy as complete and in sync with the primary of `term`. */
   markInSync(slot: number, term: Term): void {
     if (sameTerm(this.#inSyncTerm[slot] ?? null, term)) return
     this.#setCopy(slot, term, true)
@@ -282,7 +309,10 @@ export class SlotTable {
     else this.#changeRole(slot, 'take')
   }
 
-  /** The slot is transferred to the owner of `term`. Requests wait, and the copy stays in sync. */
+  /**
+   * Begins to transfer the slot to the owner of `term`. This member stops executing its requests,
+   * and its copy stays in sync.
+   */
   beginMigration(slot: number, term: Term): void {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
@@ -290,12 +320,12 @@ export class SlotTable {
     this.#changeRole(slot, 'beginMigration')
   }
 
-  /** The new owner has confirmed the transfer. This member is a replica now. */
+  /** Makes this member a replica of the slot, after the new owner has confirmed the transfer. */
   endMigration(slot: number): void {
     if (this.#roles[slot] === Role.Migrating) this.#changeRole(slot, 'endMigration')
   }
 
-  /** Returns a copy. */
+  /** Returns the slots that are in sync, as a set that the caller may modify. */
   inSyncSet(): SlotSet {
     return this.#inSync.copy()
   }
@@ -374,7 +404,7 @@ export class SlotTable {
     this.#routesChanged()
   }
 
-  /** Updates the derived sets after a change of one slot. */
+  /** Recomputes whether the slot is in sync, after a change of its term, role or copy. */
   #updateInSync(slot: number): void {
     const term = this.term(slot)
     if (term !== null && (this.#roles[slot] === Role.Primary || sameTerm(this.#inSyncTerm[slot] ?? null, term)))
@@ -401,7 +431,7 @@ export class SlotTable {
   }
 }
 
-/** Adds one slot, or the slots `[from, to)`. */
+/** Adds the slots `[from, to)`, or only the slot `from`, to the set that `groups` has for `key`. */
 export function addToGroup<K>(groups: Map<K, SlotSet>, key: K, from: number, to: number = from + 1): void {
   let set = groups.get(key)
   if (set === undefined) {

@@ -2,8 +2,9 @@
  * Volume: records on disk what each copy is: its term, its position, and whether it is complete.
  * After a restart, the copies take part in a failover like any others (`ownership/failover.ts`).
  *
- * A changed copy is recorded in the same batch as its entries. Positions are recorded every few
- * seconds and at a stop. In between, the newest entry of a stream shows how far it has got.
+ * A change of a copy is written to the log in the same batch as its entries. Positions are recorded
+ * every few seconds and at a stop. In between, the newest entry of a stream shows how far its
+ * copies have got.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -16,7 +17,7 @@ import { addToGroup } from './slot-table.ts'
 export class Volume {
   readonly #context: Context
   readonly #streams: SlotStreams
-  /** `SlotStatus.seenStampMs` of the earlier process. */
+  /** The latest `seenStampMs` that the previous process has recorded on disk. */
   #restoredSeenStampMs = 0
   #recordedMs = 0
 
@@ -25,7 +26,7 @@ export class Volume {
     this.#streams = streams
   }
 
-  /** See `SlotStatus.seenStampMs`. */
+  /** The latest stamp time at which this member knows that the slot was in use, or 0. */
   seenStampMs(slot: number): number {
     return this.#context.table.term(slot) === null ? this.#restoredSeenStampMs : this.#context.hybrid.stampMs()
   }
@@ -49,7 +50,8 @@ export class Volume {
     for (const slot of byCopy.get(null) ?? []) if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
     for (const [copy, slots] of byCopy) {
       if (copy === null) continue
-      // These slots were updated by one stream, which the log has in order.
+      // One stream has updated all these slots, and the log keeps its order. So the newest entry in
+      // any of them gives the position of all.
       const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
       const position = newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }
       hybrid.observe(position)
@@ -62,14 +64,20 @@ export class Volume {
     log.beforeBatch = () => this.#record(table.changedCopies)
   }
 
-  /** Runs once a second. O(slots). */
+  /**
+   * Records the positions of all copies if `RECORD_COPIES_MS` has passed. Called once a second.
+   * O(slots).
+   */
   review(nowMs: number): void {
     if (nowMs - this.#recordedMs < RECORD_COPIES_MS) return
     this.#recordedMs = nowMs
     this.#record(SlotSet.all())
   }
 
-  /** Records a planned stop. If others stay, only a volume that was written later is current. */
+  /**
+   * Records the copies at a planned stop. If other members keep running, the slots are recorded as
+   * in use beyond the stop, so that these copies do not count as current after a restart.
+   */
   onLeft(): void {
     const { hybrid, self, view } = this.#context
     const othersStay = [...view().present()].some(({ name, leaving }) => name !== self().name && !leaving)

@@ -5,8 +5,8 @@
  * equal. There are two occasions, like background and direct reclaim in Linux:
  *
  * - A member that is nearly full requests an eviction (`memory-pressure.ts`).
- * - A write would not fit into a replica, because writes come faster than requests. The primary
- *   first evicts as much as the write adds, from the slots of that replica.
+ * - A write would not fit into a replica, because writes come faster than its requests for
+ *   evictions. The primary first evicts as much as the write adds, from the slots of that replica.
  *
  * A write is refused only if it would not fit into a copy even with everything evictable evicted.
  */
@@ -18,7 +18,7 @@ import { bytesOf } from '../core/slot-store.ts'
 import { DELETED_ENTRIES_PER_TURN, MAX_REQUESTED_SHARE } from '../options.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 
-/** More than the difference between `Entry.bytes` and the memory of a small entry. */
+/** An upper bound for how much more memory than `Entry.bytes` a small entry needs. */
 const MAX_OVERHEAD_BYTES = 256
 
 interface Request {
@@ -28,9 +28,9 @@ interface Request {
 
 export class Evictions {
   readonly #context: Pick<Context, 'hybrid' | 'store'>
-  /** By the slots to evict from. */
+  /** The pending requests for evictions, by the set of slots to evict from. */
   readonly #requests = new Map<SlotSet, Request>()
-  /** Replicas that have not acknowledged the evictions for their last request. */
+  /** The replicas that have not yet acknowledged the evictions for their last request. */
   readonly #serving = new Set<ReplicationSender>()
   readonly #replaced = new Entry()
   readonly #continueSoon: () => void
@@ -52,14 +52,16 @@ export class Evictions {
       leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
     const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
-    // A value that does not grow is always admitted. The store has a reserve for a new expiry.
+    // A write that does not enlarge its entry is always admitted. The store has a reserve for
+    // adding an expiry.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
     if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
     for (const replica of replicas) {
       for (let left = bytes; left > 0 && replica.freeBytes < bytes; ) {
         const evictedBytes = store.evict(replica.slots, hybrid.physicalMs(), entry)
-        // The other primaries of the replica will make the room.
+        // This member has nothing left to evict, so the replica's other primaries must make the
+        // room.
         if (evictedBytes === 0) break
         left -= evictedBytes
       }
@@ -68,22 +70,26 @@ export class Evictions {
   }
 
   /**
-   * Does the work of `admit` in advance, for a large write of `bytes`. Evicts at most `steps`
-   * entries, and returns false if there is more to do.
+   * Makes room in the replicas before a write of `bytes`, so that `admit` need not evict it all in
+   * one turn. Evicts at most `steps` entries, and returns false if more must be evicted.
    */
   prepare(bytes: number, replicas: readonly ReplicationSender[], steps: number): boolean {
     const { hybrid, store } = this.#context
     if (bytes > this.roomBytes(replicas)) return true
     let left = steps
     for (const replica of replicas) {
-      // A replica that lacks more than this write needs asks all its primaries to evict.
+      // Negative free memory is a deficit. If it exceeds this write, the replica asks all its
+      // primaries to evict, so this member does not cover it alone.
       while (Math.abs(replica.freeBytes) < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
         if (--left === 0) return false
     }
     return true
   }
 
-  /** The least `Store.roomBytes` of this member and the replicas. Infinite without replicas. */
+  /**
+   * The smallest `Store.roomBytes` among this member and the replicas: how much each could still
+   * store after evicting all it may. Infinite without replicas.
+   */
   roomBytes(replicas: readonly ReplicationSender[]): number {
     if (replicas.length === 0) return Number.POSITIVE_INFINITY
     let least = this.#context.store.roomBytes
@@ -91,14 +97,20 @@ export class Evictions {
     return least
   }
 
-  /** A replica asks for an eviction. Ignored if it has not seen the effect of its last request. */
+  /**
+   * Serves a replica's request to evict `bytes`. The request is ignored until the replica has
+   * acknowledged the evictions for its previous one.
+   */
   requestedBy(replica: ReplicationSender, bytes: number): void {
     if (this.#serving.has(replica)) return
     this.#serving.add(replica)
     this.request(replica.slots, bytes, () => replica.onAllAcknowledged(() => this.#serving.delete(replica)))
   }
 
-  /** Evicts about `bytes` from the slots, in the next turns. Replaces an earlier request. */
+  /**
+   * Evicts about `bytes` from the slots over the next turns, then calls `done`. Replaces an earlier
+   * request for the same set.
+   */
   request(slots: SlotSet, bytes: number, done: () => void = () => {}): void {
     const heldBytes = bytesOf(this.#context.store, slots)
     this.#requests.set(slots, { bytes: Math.min(bytes, heldBytes * MAX_REQUESTED_SHARE), done })

@@ -1,15 +1,17 @@
 /**
- * Memory pressure: keeps a member within its limit, although it may not evict from its replicas.
+ * Memory pressure: keeps a member within its limit, although only the primaries may evict from its
+ * copies.
  *
  * A member keeps a headroom free for writes that are on their way. When writes have used a part of
- * it, the member samples victims among all its entries, and asks their primaries to evict. So each
- * primary gives up memory as far as it has the coldest entries. Snapshots may fill the headroom
- * without an eviction: a restarted member must hold the same entries as before.
+ * it, the member samples victims among all its entries, and asks their primaries to evict. So the
+ * primaries with the coldest entries free the most memory. Snapshots may fill the headroom without
+ * an eviction: a restarted member must hold the same entries as before.
  *
  * If nothing can be evicted, the member gives up whole copies:
  *
- * - Copies that only stand in for an absent member yield to writes. They keep receiving new writes,
- *   so `ack=replica` still works. The writes that they have confirmed go last.
+ * - Stand-in copies, which only replace those of an absent member, are emptied when writes need
+ *   their memory. They keep receiving new writes, so `ack=replica` still works. The writes that
+ *   they have acknowledged are removed last.
  * - Any other copy is given up if it does not fit even with some memory above the limit.
  */
 import { coalesced } from '../../lib/clock.ts'
@@ -25,23 +27,30 @@ import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { Evictions } from './evictions.ts'
 
 export class MemoryPressure {
-  /** Copies that were given up or not begun. */
+  /** Number of times that a copy was given up or declined for lack of memory. */
   refusedTotal = 0
   readonly #context: Context
   readonly #streams: SlotStreams
   readonly #evictions: Pick<Evictions, 'request'>
-  /** The slots whose primaries, including this member, can free memory here. */
+  /**
+   * The slots in which an eviction by their primary, which may be this member, frees memory here.
+   */
   readonly #evictable = new SlotSet()
-  /** The copies that yield to writes. */
+  /**
+   * The stand-in copies, kept only for an absent member. They are emptied when writes need their
+   * memory.
+   */
   #yielding = new SlotSet()
-  /** Those of them that have received at least a part of a snapshot. */
+  /** The stand-in copies that have received at least a part of a snapshot. */
   readonly #filled = new SlotSet()
   /**
    * The memory of copies that are about to be deleted or replaced. It counts as free, because no
    * eviction would release it.
    */
   #obsoleteBytes = 0
-  /** A write has used the headroom, and it has not been restored since. */
+  /**
+   * Whether writes have used part of the memory headroom, and evictions have not yet restored it.
+   */
   #isRestoring = false
   #measuredMs = Number.NEGATIVE_INFINITY
   #loggedMs = Number.NEGATIVE_INFINITY
@@ -55,10 +64,13 @@ export class MemoryPressure {
     this.#roundLater = coalesced(context.clock, ROUND_MS, () => this.#round())
   }
 
-  /** For the next acknowledgement. O(1). */
+  /**
+   * The state of this member's memory, which the next acknowledgement reports to a primary. O(1).
+   */
   get report(): MemoryReport {
     const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
-    // A snapshot waits for evictions, and exceeds the limit only as far as these cannot make room.
+    // A snapshot waits for evictions. It may exceed the memory limit only by the part for which
+    // evictions cannot make room.
     const evictableBytes = roomBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
@@ -69,7 +81,10 @@ export class MemoryPressure {
     }
   }
 
-  /** The store has applied a write of a client, as its primary or as a replica. O(1). */
+  /**
+   * Starts evictions if a write has used the memory headroom. Called after each write of a client,
+   * on the primary and on replicas. O(1).
+   */
   onWrite(): void {
     const { store } = this.#context
     if (this.#isRestoring || store.freeBytes >= store.headroomBytes) return
@@ -77,7 +92,7 @@ export class MemoryPressure {
     this.#roundLater()
   }
 
-  /** The store has applied a part of a snapshot. */
+  /** Starts evictions if the store is full. Called after each entry of a snapshot. */
   onSnapshot(): void {
     if (this.#context.store.freeBytes <= 0) this.#roundLater()
   }
@@ -86,23 +101,28 @@ export class MemoryPressure {
   admitsSnapshot(slot: number): boolean {
     const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
     if (this.#isStandIn(slot)) {
-      // Some room must remain, or the copy would yield to the next write.
+      // A stand-in copy is filled only while the headroom stays free. Otherwise the next write
+      // would empty it again.
       if (roomBytes - yieldingBytes >= headroomBytes) {
         this.#filled.add(slot)
         return true
       }
       this.#noteRefusal()
-      // The other stand-ins would not fit either.
+      // The snapshots of the other stand-in copies would not fit either, so all are declined.
       this.#streams.of(slot)?.decline(this.#yielding)
       return false
     }
-    // Whether the copy is within the allowed excess once everything removable is gone.
+    // The snapshot continues if the store would stay within its limit plus the allowed excess after
+    // removing all evictable and obsolete entries.
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     this.giveUp(slot)
     return false
   }
 
-  /** The copy of a slot does not fit. `keepsStreamed`: see `SlotStreams.empty`. */
+  /**
+   * Empties the copy of a slot because it does not fit, and declines its snapshot. With
+   * `keepsStreamed`, the copy keeps the entries written since its stream began.
+   */
   giveUp(slot: number, keepsStreamed: boolean = false): void {
     this.#noteRefusal()
     this.#streams.empty(slot, keepsStreamed)
@@ -110,7 +130,10 @@ export class MemoryPressure {
     this.#streams.decline(slot)
   }
 
-  /** `hasChanged`: slots, copies or members have changed lately. Then O(slots), else O(1). */
+  /**
+   * Starts evictions if memory is short. `hasChanged` means that slots, copies or members have
+   * changed lately, so all slots are measured again.
+   */
   tick(hasChanged: boolean): void {
     const { store } = this.#context
     if (hasChanged || store.yieldingBytes + this.#obsoleteBytes > 0) this.#measure()
@@ -140,7 +163,9 @@ export class MemoryPressure {
     else this.#isRestoring = false
   }
 
-  /** Returns false if nothing can be evicted. */
+  /**
+   * Samples victims, and asks their primaries to evict. Returns false if no memory can be freed.
+   */
   #requestEvictions(): boolean {
     const { hybrid, store, table } = this.#context
     const bytesForEach = Math.ceil(((store.capacityBytes - store.freeBytes) * ROUND_SHARE) / ROUND_VICTIMS)
@@ -158,7 +183,7 @@ export class MemoryPressure {
     return requests.size > 0 || store.hasHiddenEntries
   }
 
-  /** Gives up some copies that stand in, if writes need their memory. Returns whether it did. */
+  /** Empties some stand-in copies if writes need their memory. Returns whether they needed it. */
   #yield(): boolean {
     const { discards, store, table } = this.#context
     const isShort = (): boolean => store.roomBytes < store.yieldingBytes
@@ -180,12 +205,14 @@ export class MemoryPressure {
   #isStandIn(slot: number): boolean {
     const { self, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // A copy must stay if its primary is gone or leaving.
+    // A copy whose primary is gone or leaving may have to take over, so it is no mere stand-in.
     if (primary === undefined || !view().isAvailable(primary)) return false
     return !view().isAssignedIfAllReturn(slot, self().name)
   }
 
-  /** Sorts the slots by what can free their memory. */
+  /**
+   * Classifies the copies as evictable, stand-in or obsolete, and sums up their memory. O(slots).
+   */
   #measure(): void {
     const { clock, discards, store, table, view } = this.#context
     const streams = this.#streams
@@ -195,7 +222,7 @@ export class MemoryPressure {
     this.#evictable.clear()
     const endOf: RangeEnd = (from, to) =>
       discards.slots.sameUntil(from, streams.rangeEnd(from, view().fullRing.rangeEnd(from, to)))
-    // A store with much free memory needs no numbers.
+    // A store that is less than half full skips the classification.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRange(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)

@@ -41,7 +41,9 @@ export class Admission {
     return this.#serves(slot) && !this.#lease.refusesWrites
   }
 
-  /** A request waits while the slot has no known primary, or is being transferred to this member. */
+  /**
+   * A request waits while the slot has no known primary, or is being transferred to this member.
+   */
   decide(slot: number): 'execute' | 'wait' | 'forward' {
     if (this.executes(slot)) return 'execute'
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'

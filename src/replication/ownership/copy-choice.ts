@@ -2,8 +2,8 @@
  * Copy choice: which copy of a slot takes over. Copies are never combined, so one of them becomes
  * the state of the slot, and all others are replaced. All functions are pure.
  *
- * 1. The latest history leads, unless a copy of a higher rank shows that its history went on beside
- *    it, as the majority does during a partition.
+ * 1. The latest history leads, unless a copy with a term of a higher rank shows that its own
+ *    history continued in parallel, as that of the majority does during a partition.
  * 2. The copies of that history are current if they are about as far as the furthest one. A
  *    complete copy comes first, then the further one.
  * 3. If entries may be evicted, no other copy is used: it may have old values. Otherwise an
@@ -14,7 +14,7 @@ import { compareAges, compareRanks, sameHistory, type Term } from '../../placeme
 import type { Copy } from '../core/messages.ts'
 import { CURRENT_MS, CURRENT_ON_DISK_MS } from '../options.ts'
 
-/** The copy of one member. */
+/** A member's copy of the slot, as a candidate for the failover. */
 export interface Offer {
   readonly name: string
   readonly copy: Copy
@@ -23,12 +23,13 @@ export interface Offer {
 export interface Choice {
   /** The copies that may take over, best first. */
   readonly offers: readonly Offer[]
-  /** They have all writes of the leading history, except those of its last moments. */
+  /** Whether the chosen copies belong to the leading history, and lack at most its last moments. */
   readonly isCurrent: boolean
 }
 
 /**
- * `known` is the highest term that any member knows. `precedes` orders members with equal copies.
+ * Chooses the copies that may take over a slot. `known` is the highest term that any member knows,
+ * and `precedes` breaks the tie between members with equal copies.
  */
 export function chooseCopies(
   offers: readonly Offer[],
@@ -46,12 +47,13 @@ export function chooseCopies(
 /** Whether the copy has writes that the history of `term` lacks, and its own term ranks higher. */
 export function outranks(copy: Copy, term: Term): boolean {
   if (compareRanks(copy.term, term) <= 0 || sameHistory(copy.term, term)) return false
-  // A provisional copy is not the complete one that a provisional history stands in for.
+  // The base of a provisional history is its last complete copy. A copy with a provisional term
+  // cannot replace that one, so it is compared with the fork instead.
   const { baseStampMs, fork } = term.history
   return copy.position.ms > (copy.term.isProvisional ? fork.ms : baseStampMs) + CURRENT_MS
 }
 
-/** Whether the copy was kept up to date until about `ms`, since 1970. */
+/** Whether the copy was kept up to date until about the stamp time `ms`. */
 export function reaches({ isRestored, position }: Copy, ms: number): boolean {
   return position.ms >= ms - (isRestored ? CURRENT_ON_DISK_MS : CURRENT_MS)
 }

@@ -6,7 +6,8 @@
  *
  * Two quorums must have a member in common, also while members hear of a change at different times:
  *
- * - Each confirmation carries the voters of its sender. A member counts over all that it hears of.
+ * - Each confirmation carries the voters of its sender. A primary counts its quorum over the union
+ *   of these lists.
  * - A new voter adds to the size of the electorate at once. Its confirmations count towards a
  *   majority only after most earlier voters have listed it, and their older leases have ended.
  * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
@@ -19,7 +20,10 @@ import { PROMISE_MS } from '../options.ts'
 
 export interface Voter {
   readonly mayRun: boolean
-  /** Its confirmations do not count towards a majority yet. */
+  /**
+   * Whether the voter has joined so recently that its confirmations do not count towards a
+   * majority.
+   */
   readonly isNew: boolean
 }
 
@@ -32,15 +36,16 @@ export interface Voters {
 
 export interface Vote {
   readonly name: string
-  /** In ms of the clock. */
+  /** When the vote expires, in monotonic ms. */
   readonly untilMs: number
   readonly voters: Voters
 }
 
 export class Electorate {
   /**
-   * By name, in ms of the clock. `countsFromMs` is infinite until most voters list the name, and
-   * `endsMs` while this member lists it.
+   * By voter, in monotonic ms: from when its confirmations count, and when it is forgotten.
+   * `countsFromMs` is infinite until most voters list it, and `endsMs` is infinite while this
+   * member does.
    */
   readonly #known = new Map<string, { countsFromMs: number; endsMs: number }>()
   readonly #name: string
@@ -53,8 +58,8 @@ export class Electorate {
   }
 
   /**
-   * The voters of this member. `votes` are those that it holds, or `null` if it collects none and
-   * therefore cannot tell which voters are new to others.
+   * Returns the voters as this member knows them now. `votes` are the confirmations that it holds.
+   * They are `null` if it collects none, and therefore cannot tell which voters are new to others.
    */
   update({ mayRun, isLoaded }: ListedVoters, votes: readonly Vote[] | null, nowMs: number): Voters {
     const known = this.#known
@@ -79,7 +84,10 @@ export class Electorate {
   }
 }
 
-/** The voters of several members together. A voter may run, or is new, if one of them says so. */
+/**
+ * Merges the voter lists of several members. A voter may be running, or is new, if any list says
+ * so.
+ */
 export function allVoters(lists: readonly Voters[]): Voters {
   const byName = new Map<string, Voter>()
   for (const list of lists) {
@@ -92,7 +100,10 @@ export function allVoters(lists: readonly Voters[]): Voters {
   return { byName, isLoaded: lists.some(({ isLoaded }) => isLoaded) }
 }
 
-/** Until when the votes of different members are a quorum. Minus infinity if they are none. */
+/**
+ * Until when the votes, each from a different member, form a quorum, in monotonic ms. `-Infinity`
+ * if they form none.
+ */
 export function quorumUntilMs({ byName, isLoaded }: Voters, votes: readonly Vote[]): number {
   if (!isLoaded) return Number.NEGATIVE_INFINITY
   const untilMs = new Map(votes.map((vote) => [vote.name, vote.untilMs]))
@@ -116,7 +127,7 @@ export function encodeVoters(writer: ByteWriter, { byName, isLoaded }: Voters): 
   return writer
 }
 
-/** Throws a `MalformedError`. */
+/** Throws a `MalformedError` if the bytes are invalid. */
 export function decodeVoters(reader: ByteReader): Voters {
   const isLoaded = reader.u8() === 1
   const byName = new Map<string, Voter>()

@@ -12,8 +12,8 @@
  * A slot without any term is taken only when every expected member has responded, or is known not
  * to run. After `startWaitMs` the candidate continues without them, under a minority term.
  *
- * A copy from a volume is used only if all expected members have responded, or if a majority has
- * and the copy was kept up to date for as long as any of them ran.
+ * A copy that was restored from disk is used only if all expected members have responded, or if a
+ * majority has and the copy was kept up to date for as long as any of them ran.
  *
  * If entries may not be evicted and an absent member may have a better copy, the term is
  * provisional. A member that returns with a copy that outranks it takes the slot from its live
@@ -64,75 +64,88 @@ interface Round {
   readonly startedMs: number
   readonly waiting: Set<string>
   readonly responses: Map<string, SlotStatuses>
-  /** By slot, filled when the round ends: the copies of the others, and their highest `seenStampMs`. */
+  /**
+   * By slot, filled when the round ends: the copies that the other members have, and the latest
+   * stamp time at which one of them saw the slot in use.
+   */
   readonly offers: Map<number, Offer[]>
   readonly seenStampMs: Float64Array
-  /** A live member did not respond. */
+  /** Whether the round has timed out without the response of a live member. */
   silent: boolean
 }
 
-/** What is the same for all slots when a round ends. */
+/** The facts about the cluster that apply to all slots of a failover round. */
 interface Circumstances {
   readonly quorum: 'most' | 'half' | 'few'
-  /** An expected member may be running and was not asked. */
+  /** Whether an expected member may be running, but has not responded. */
   readonly isAnyUnknown: boolean
-  /** An expected member has not responded, even if it is known to be stopped. */
+  /** Whether an expected member has not responded, including one that is known to be stopped. */
   readonly isAnyAbsent: boolean
-  /** A member that has not responded may have copies, in its memory or on its volume. */
+  /** Whether a member that has not responded may have copies, in its memory or on disk. */
   readonly mayReturn: boolean
-  /** This member expects no other one, and has never had an entry. */
+  /** Whether this member expects no other one, and has never stored an entry. */
   readonly isUnused: boolean
 }
 
 /** How this member takes a slot over. */
 interface Takeover {
-  /** The term that it replaces. */
+  /** The highest known term of the slot, which the takeover replaces. */
   readonly known: Term | null
-  /** `null`: the slot starts empty. */
+  /** The copy that the new history begins with. `null` if the slot starts empty. */
   readonly copy: Copy | null
   readonly hasQuorum: boolean
   readonly isProvisional: boolean
-  /** The copy lacks later writes. Those of its entries that may be evicted are not served. */
+  /**
+   * Whether the copy lacks later writes. Its evictable entries are then discarded before it serves.
+   */
   readonly isOutdated: boolean
-  /** Earlier entries of the slot may be missing. */
+  /** Whether entries that the slot once had may be missing. */
   readonly isLost: boolean
 }
 
-/** Why a slot is not taken now: for members, for a majority, for a better copy here or absent. */
+/**
+ * Why a slot is not taken over yet. It waits for expected members (`unknown`), a majority (`few`),
+ * a better candidate (`better`), or an absent member's copy of protected keys (`absent`).
+ */
 type Wait = 'unknown' | 'few' | 'better' | 'absent'
 
 export class Failover {
   readonly #context: Context
   readonly #parts: FailoverParts
-  /** By slot: since when it has had no owner, in ms of the clock. -1 while it has one. */
+  /** By slot: since when it has had no owner, in monotonic ms. -1 while it has one. */
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
-  /** Slots without an owner, and slots whose owner this member's copy outranks. */
+  /**
+   * The slots without an active owner, and those whose owner's term is outranked by this member's
+   * copy.
+   */
   #withoutOwner = new SlotSet()
-  /** Those of them that have never had one, as far as this member knows. */
+  /** The slots that have never had an owner, as far as this member knows. */
   #withoutTerm = new SlotSet()
-  /** Those without an owner that need a failover now. */
+  /** The slots of `#withoutOwner` that need a failover now. */
   #unownedSlots = new SlotSet()
-  /** Slots that do not wait for an absent member, because an operator has said so. */
+  /** The slots that an operator has told to stop waiting for absent members. */
   #forced = new SlotSet()
   #round: Round | null = null
-  /** Since when this member has seen less than half of the members, in ms of the clock. */
+  /** Since when this member has seen less than half of the members, in monotonic ms. */
   #fewSinceMs = Number.POSITIVE_INFINITY
-  /** Increases when all failovers are cancelled. */
+  /**
+   * Increases when all failovers are cancelled, so that a takeover in progress notices and stops.
+   */
   #attempt = 0
   #notBeforeMs = 0
   /**
-   * Since when every round has left slots to better candidates, in ms of the clock. `null` if the
-   * last round left none.
+   * Since when every round has left slots to better candidates, in monotonic ms. `null` if the last
+   * round left none.
    */
   #yieldingSinceMs: number | null = null
   #dirty = true
   failedOverTotal = 0
   /**
-   * This member has started alone and empty, under minority terms, and has met nobody since. If it
-   * joins a cluster before its first write, the terms of that cluster win.
+   * True while this member has started alone and empty, and has met no other one. It holds minority
+   * terms, so if it joins a cluster before its first write, the terms of that cluster win.
    */
   isUnused = false
-  /** Slots that wait for an absent member with a better copy, as of the last round. */
+  /** Number of slots that waited for an absent member with a better copy in the last round. */
   #waitingSlots = 0
 
   constructor(context: Context, parts: FailoverParts) {
@@ -143,7 +156,8 @@ export class Failover {
     context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
       const reader = new ByteReader(body)
       const [slots, orphaned] = [SlotSet.decode(reader), SlotSet.decode(reader)]
-      // As in Raft, a voter stops confirming the old primary's writes, which the candidate lacks.
+      // As in Raft, a member that votes stops acknowledging the old primary's writes, because the
+      // candidate would lack them.
       for (const slot of orphaned) streams.of(slot)?.holdAcknowledgements()
       respond?.(
         encodeSlotStatus(slots, (slot) => ({
@@ -159,7 +173,7 @@ export class Failover {
     this.#dirty = true
   }
 
-  /** Slots without a live owner, as of the last tick. */
+  /** Number of slots without a live owner, as of the last tick. */
   get unownedSlots(): number {
     return this.#unownedSlots.size
   }
@@ -171,12 +185,13 @@ export class Failover {
     if (term === null || (term.hasQuorum && !term.isProvisional && !table.restored.has(slot))) return false
     const copy = this.#parts.streams.copyOf(slot)
     if (copy?.isComplete !== true) return false
-    // A volume can have a term that has deposed the owner, who has not heard of it.
+    // A copy from disk can have a later term that has deposed the owner without the owner's
+    // knowledge.
     const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
     return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
   }
 
-  /** The slots without an owner stop waiting for absent members. Returns their number. */
+  /** Lets the slots without an owner stop waiting for absent members. Returns their number. */
   force(): number {
     this.#forced = this.#unownedSlots.copy()
     return this.#forced.size
@@ -225,7 +240,8 @@ export class Failover {
       for (const slot of some) addToGroup(byOwn, table.copyTerm(slot) as Term, slot)
       for (const [own, taken] of byOwn) {
         const stamp = hybrid.nextAbove(known)
-        // The fork stays, so that the successor finds the writes that this copy lacks.
+        // The new history keeps the old fork stamp, so that the member that loses the slot can find
+        // its writes that this copy lacks.
         const history = { ...own.history, ...stamp, founder: self().name }
         this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
       }
@@ -259,7 +275,7 @@ export class Failover {
     for (const slot of table.completeCopies.copy().removeAll(table.inSyncSet()))
       if (this.hasBetterCopy(slot)) unownedSlots.add(slot)
     const without = unownedSlots.copy()
-    // Slots that were transferred to this member, and that it did not accept.
+    // Add the slots that were transferred to this member, but that it did not accept.
     for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(without)) {
       without.add(slot)
       this.#dirty = true
@@ -267,7 +283,8 @@ export class Failover {
       if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
     }
     for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
-    // The news of a first owner begins the wait again: that member may be back in a moment.
+    // When a slot's first term becomes known, its wait starts over, because that owner may be back
+    // in a moment.
     for (const slot of this.#withoutTerm.removeAll(table.unowned)) this.#unownedSinceMs[slot] = -1
     this.#withoutTerm = table.unowned.copy()
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
@@ -278,7 +295,7 @@ export class Failover {
 
   #ask(nowMs: number): void {
     assert(this.#round === null, 'a round of failover began during another one')
-    // Prepared now, so that the turn that decides is shorter.
+    // Build the ring now, to keep `#decide` short.
     this.#context.view().ring.prepare()
     this.#round = {
       slots: this.#unownedSlots,
@@ -312,7 +329,7 @@ export class Failover {
     const view = this.#context.view()
     for (const name of round.waiting) if (view.generationOf(name) === undefined) round.waiting.delete(name)
     for (const { name } of view.present()) {
-      // Members that joined during the round.
+      // Ask every live member that was not asked yet, including those that joined during the round.
       if (name === this.#context.self().name || round.waiting.has(name) || round.responses.has(name)) continue
       round.waiting.add(name)
       this.#askOne(round, name)
@@ -323,7 +340,7 @@ export class Failover {
     }
     this.#round = null
     this.#notBeforeMs = nowMs + YIELD_TO_BETTER_COPY_MS
-    // Connections may have broken during the round.
+    // Check again, because connections may have broken during the round.
     if (this.#context.mayStartFailover()) this.#decide(round, nowMs)
   }
 
@@ -358,10 +375,10 @@ export class Failover {
     this.#takeOver(takeovers, new Map())
   }
 
-  /** Takes the terms of a response, and notes its copies. */
+  /** Adopts the terms in a member's response, and adds its copies to the round. */
   #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
     const { calls, table } = this.#context
-    // The response of every member of a new cluster.
+    // In a new cluster, no member has a term or a copy, so the loop over all slots is skipped.
     if (response.all.every(({ term, copy, seenStampMs }) => term === null && copy === null && seenStampMs === 0)) return
     const replaced = new Map<Term, SlotSet>()
     for (const slot of asked) {
@@ -375,7 +392,8 @@ export class Failover {
       const known = table.knownTerm(slot)
       if (term.name === name && compareTerms(known, term) > 0) addToGroup(replaced, known, slot)
     }
-    // The member does not know that it was deposed, and the member that deposed it is gone.
+    // The responding member still considers itself the owner. Tell it the higher term, because the
+    // member that deposed it is gone.
     if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
   }
 
@@ -402,7 +420,8 @@ export class Failover {
     const isWhole = choice.isCurrent && offers[0]?.copy.isComplete === true && !isUnproven
     const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
 
-    // A member that has stopped in order, or together with others, is probably about to return.
+    // A member with a data directory that was stopped on purpose, or together with others, will
+    // probably return soon with its copy.
     const expectsVolume = isUnproven || (store.log !== null && known !== null && view().isConfirmedGone(known.name))
     if (!isWhole && expectsVolume && isAnyAbsent && !hasLiveOwner && !isForced && waitedMs < startWaitMs)
       return 'unknown'
@@ -410,7 +429,8 @@ export class Failover {
     if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenStampMs > 0))) return 'absent'
 
     const rank = offers.findIndex((offer) => offer.name === name)
-    // The others take this member for the owner of a transferred slot, so none of them takes over.
+    // This member never yields a slot that was transferred to it: the others consider it the owner,
+    // so none of them would take over.
     if (!sameProcess(known, self())) {
       if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
       const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
@@ -436,7 +456,10 @@ export class Failover {
     return view.isAvailable(a) === view.isAvailable(b) ? view.ring.precedes(slot, a, b) : view.isAvailable(a)
   }
 
-  /** Whether more than `timeouts` candidates come before this member, which has no usable copy. */
+  /**
+   * Whether more than `timeouts` candidates come before this member, which has no usable copy. Each
+   * timeout that has passed skips one candidate.
+   */
   #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], timeouts: number): boolean {
     const { self, view } = this.#context
     const { ring } = view()
@@ -452,8 +475,8 @@ export class Failover {
   }
 
   /**
-   * Takes `MAX_TAKEN_SLOTS` in each turn. Slots with equal takeovers share a term, which `terms`
-   * remembers for the later turns.
+   * Takes the slots over, at most `MAX_TAKEN_SLOTS` in each turn. Slots with equal takeovers share
+   * a term, which `terms` remembers for the later turns.
    */
   #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
     const { clock, discards, hybrid, store, table, view } = this.#context
@@ -464,7 +487,8 @@ export class Failover {
       const { known, copy, isLost } = takeover
       if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) takeovers.delete(slot)
       else if (count < MAX_TAKEN_SLOTS) {
-        // The only member of a cluster keeps what it has loaded from damaged files.
+        // Entries from damaged files belong to no usable copy. Only the sole member of a cluster
+        // keeps them.
         const keeps = copy !== null || (view().size === 1 && !this.#context.members.isAnyAbsent() && known === null)
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
         if (takeover.isOutdated) {
@@ -522,7 +546,7 @@ export class Failover {
       }
     })
     this.failedOverTotal += slots.size
-    // Now, because the requests that have waited are executed at the end of this turn.
+    // The streams begin now, because the waiting requests are executed at the end of this turn.
     replicas.ownershipTaken(term, slots)
   }
 }
@@ -531,7 +555,10 @@ const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
   'slots wait for an absent member that may have their entries: start it, or end the wait with CLUSTER FAILOVER TAKEOVER'
 
-/** See `History.baseStampMs`. `null`: the history begins empty, with its term. */
+/**
+ * Computes `History.baseStampMs` for a new history. `null` if the history begins empty, so that the
+ * stamp of its first term applies.
+ */
 function baseStampMsOf(copy: Copy | null, isProvisional: boolean): number | null {
   if (!isProvisional) return copy?.position.ms ?? null
   if (copy?.isComplete !== true) return 0

@@ -1,6 +1,6 @@
 /**
- * Fence: stops the execution of requests until other members have confirmed the slots of this
- * member.
+ * Fence: protects against a split brain. It stops the execution of requests until other members
+ * have confirmed the slots of this member.
  *
  * A process that was paused, or that no member has acknowledged for a while, does not know whether
  * its slots were taken over. It asks the others for their terms, and continues when all have
@@ -22,14 +22,14 @@ export class Fence {
   readonly #replicas: Pick<Replicas, 'heardMs' | 'cutOffFrom'>
   readonly #failover: Pick<Failover, 'query' | 'cancelAll'>
   #lastTickMs: number
-  /** End of the last pause. */
+  /** When the last pause of the event loop ended, in monotonic ms. */
   #resumedMs = Number.NEGATIVE_INFINITY
   #untilMs = 0
   #silent = false
   #silentSinceMs = 0
-  /** Since when all streams have been broken, in ms of the clock. `null` while one is open. */
+  /** Since when all streams have been broken, in monotonic ms. `null` while one is open. */
   #cutOffSinceMs: number | null = null
-  /** See `onLeft`. */
+  /** Whether this member has announced that it has left the cluster. */
   hasLeft = false
 
   constructor(
@@ -44,8 +44,8 @@ export class Fence {
   }
 
   /**
-   * Must be checked before each request, because the first event after a pause may come before the
-   * tick.
+   * Whether this member must not execute requests. Each request checks this, because a request may
+   * be the first event after a pause, before any tick.
    */
   get isFenced(): boolean {
     const { clock, table } = this.#context
@@ -53,17 +53,24 @@ export class Fence {
     return (this.hasLeft || this.#cutOffSinceMs !== null) && table.activeSlots.size > 0
   }
 
-  /** This member tells the others that it has left. They take over all slots without asking it. */
+  /**
+   * Called when this member announces that it has left. The others then take over its remaining
+   * slots without asking, so it stays fenced.
+   */
   onLeft(): void {
     this.hasLeft = true
   }
 
-  /** A stream may have broken or be open again, or a member is gone. */
+  /**
+   * Called when a stream may have broken or reopened, or a member is gone. Fences this member while
+   * all its streams are broken.
+   */
   onStreamsChanged(): void {
     const { clock, logger, routesChangedSoon } = this.#context
     const sinceMs = this.#cutOffSinceMs
     const broken = this.#replicas.cutOffFrom()
-    // It takes two other members to declare this one dead without a suspicion.
+    // Only two other members together can declare this one dead without a suspicion period, so a
+    // single broken stream needs no fence.
     if (sinceMs === null && broken >= 2) {
       this.#cutOffSinceMs = clock.now()
       this.#failover.cancelAll()
@@ -90,7 +97,10 @@ export class Fence {
     this.#listen(nowMs)
   }
 
-  /** The next tick comes this much later than usual, which is no pause. */
+  /**
+   * Announces that the next tick is planned `ms` later than usual, so that the delay does not count
+   * as a pause.
+   */
   delayTick(ms: number): void {
     this.#lastTickMs += ms
   }
@@ -109,14 +119,15 @@ export class Fence {
   }
 
   #listen(nowMs: number): void {
-    // Acknowledgements that arrived during the pause have not been read yet.
+    // Silence is not judged while fenced, because the acknowledgements from a pause may still be
+    // unread.
     if (nowMs < this.#untilMs) return
     const silentMs = nowMs - this.#replicas.heardMs()
     const silent = Number.isFinite(silentMs) && silentMs >= ISOLATED_MS
     if (silent === this.#silent) return
     this.#silent = silent
     if (silent) this.#silentSinceMs = nowMs
-    // All members may have left, and then nobody can be asked.
+    // If all other members have left, there is nobody to ask.
     if (!Number.isFinite(silentMs)) return
     const message = silent
       ? 'no acknowledgement from any peer: fenced until peers confirm ownership'

@@ -14,12 +14,15 @@ export class LostSlots {
     this.#lostStampMs[slot] = stampMs
   }
 
-  /** When the slot was last lost, in ms since 1970. 0 if it was not, or was found again. */
+  /** The stamp time at which the slot was last lost. 0 if it never was, or was found again. */
   lostStampMs(slot: number): number {
     return this.#lostStampMs[slot] as number
   }
 
-  /** This member was deposed as the primary of a history that began at `beganStampMs`, since 1970. */
+  /**
+   * Counts the slot as found if this member is deposed from the history that began with its loss.
+   * `beganStampMs` is the start of that history.
+   */
   onDeposed(slot: number, beganStampMs: number): void {
     if (this.lostStampMs(slot) < beganStampMs) return
     this.foundTotal++

@@ -36,36 +36,36 @@ interface Confirmation extends Vote {
   readonly slots: SlotSet
 }
 
-/** The last request to a member. */
+/** The last request for confirmations that this member has sent to a voter. */
 interface Request {
-  /** The slots that were asked for, and have not been given up since. */
+  /** The slots in the request that this member is still primary of. */
   readonly slots: SlotSet
   readonly primaryVersion: number
-  /** When to ask again, in ms of the clock. Infinite until the call has ended. */
+  /** When to ask again, in monotonic ms. Infinite until the call has ended. */
   dueMs: number
 }
 
 export class MajorityLease {
-  /** No quorum responds, so writes are refused instead of waiting. */
+  /** True while no quorum responds. Writes are then refused instead of waiting. */
   refusesWrites = false
   readonly #context: Context
   readonly #isNeeded: boolean
   readonly #electorate: Electorate
   readonly #promises = new Promises()
   readonly #renewSoon: () => void
-  /** By name, including this member. */
+  /** The latest confirmation from each voter, including this member, by name. */
   readonly #confirmations = new Map<string, Confirmation>()
   readonly #requests = new Map<string, Request>()
   #number = 0
-  /** The `primaryVersion` at the last tick. */
+  /** The slot table's `primaryVersion` at the last tick. */
   #seenVersion = 0
-  /** The slots that a quorum has confirmed until at least `#untilMs`, in ms of the clock. */
+  /** The slots that a quorum has confirmed until at least `#untilMs`, in monotonic ms. */
   #held = new SlotSet()
   #untilMs = Number.NEGATIVE_INFINITY
-  /** The `primaryVersion` for which `#held` has all slots, or 0. */
+  /** The slot table's `primaryVersion` at which `#held` had all slots of this member, or 0. */
   #completeVersion = 0
   #noQuorumSinceMs: number | null = null
-  /** Of the last count. */
+  /** The voters at the last count of the confirmations. */
   #voters: Voters | null = null
   #closed = false
 
@@ -92,9 +92,9 @@ export class MajorityLease {
   }
 
   /**
-   * Whether a quorum responds, so that this member may accept writes, and its new terms must win.
-   * The view may count no majority then, because it ignores members that are being scaled down.
-   * The last confirmation of a member that is no longer present does not count.
+   * Whether a quorum of voters responds, so that this member may accept writes and take quorum
+   * terms. The cluster view may still see no majority, because it ignores members that are being
+   * scaled down. A confirmation from a member that is no longer live does not count.
    */
   hasQuorum(): boolean {
     if (this.#voters === null) return false
@@ -114,7 +114,8 @@ export class MajorityLease {
     const slots = table.primarySet()
     if (this.#seenVersion !== table.primaryVersion) {
       this.#seenVersion = table.primaryVersion
-      // The next request releases the other slots, so their confirmations must not count.
+      // The next request tells the voters that this member has given up its other slots, so
+      // confirmations of those slots must no longer count.
       for (const last of [...this.#confirmations.values(), ...this.#requests.values()]) last.slots.retainAll(slots)
     }
     for (const [name, { untilMs }] of this.#confirmations) if (untilMs <= nowMs) this.#confirmations.delete(name)
@@ -135,7 +136,7 @@ export class MajorityLease {
     const { relayedCalls, self, table } = this.#context
     const request = { slots: slots.copy(), primaryVersion: table.primaryVersion, dueMs: Number.POSITIVE_INFINITY }
     this.#requests.set(name, request)
-    // A relay does not pass on who has called.
+    // The request names its sender, because a relayed call does not tell who has made it.
     const writer = new ByteWriter(256)
       .text(self().name)
       .u48(self().generation)
@@ -160,7 +161,10 @@ export class MajorityLease {
     })
   }
 
-  /** Responds to a request. Throws a `MalformedError`. */
+  /**
+   * On a voter: confirms the requested slots that the caller owns. Throws a `MalformedError` if the
+   * request is invalid.
+   */
   #confirm(request: Buffer): Buffer {
     const { clock, table } = this.#context
     const reader = new ByteReader(request)
@@ -176,7 +180,7 @@ export class MajorityLease {
     return this.#electorate.update(this.#context.members.voters(), votes, nowMs)
   }
 
-  /** Finds the slots that this member holds now. */
+  /** Counts the confirmations, and updates the slots for which this member holds the lease. */
   #count(slots: SlotSet, nowMs: number): void {
     const { routesChangedSoon, self, table } = this.#context
     const all = [...this.#confirmations.values()]
@@ -184,7 +188,8 @@ export class MajorityLease {
     const held = new SlotSet()
     let untilMs = Number.POSITIVE_INFINITY
     for (const group of groupByVotes(slots, all)) {
-      // A quorum of all running voters relies on the promise of a primary to itself.
+      // The lease ends with this member's own vote, because a quorum of all running voters relies
+      // on the promise that a primary gives to itself.
       const ownMs = group.votes.find(({ name }) => name === self().name)?.untilMs ?? nowMs
       const groupMs = Math.min(ownMs, quorumUntilMs(voters, group.votes))
       if (groupMs <= nowMs) continue
@@ -214,8 +219,8 @@ export class MajorityLease {
 }
 
 /**
- * Divides slots into groups that the same members have confirmed. Usually there is one. The
- * confirmations have no other slots.
+ * Divides the slots into groups that the same voters have confirmed. Usually there is one group.
+ * The confirmations must contain no slots outside `slots`.
  */
 function groupByVotes(slots: SlotSet, all: readonly Confirmation[]): { slots: SlotSet; votes: Vote[] }[] {
   const isWhole = (confirmation: Confirmation): boolean => confirmation.slots.size === slots.size

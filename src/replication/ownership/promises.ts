@@ -9,20 +9,21 @@ import type { PeerIdentity } from '../core/peers.ts'
 import { PROMISE_MS } from '../options.ts'
 
 interface Holder {
-  /** The number of its latest request. */
+  /** The sequence number of the holder's latest request. */
   number: number
-  /** Disjoint sets, each with the end of its promise in ms of the clock. */
+  /** The slots promised to the holder, in disjoint sets, each with its expiry in monotonic ms. */
   promised: { readonly slots: SlotSet; readonly untilMs: number }[]
   heardMs: number
 }
 
 export class Promises {
-  /** By name and generation. */
+  /** The processes that hold promises, by name and generation. */
   readonly #holders = new Map<string, Holder>()
 
   /**
-   * A process asks for `claimed`, and no longer writes to other slots. Returns the slots that are
-   * promised to it: those of `owned`, the slots that it is known to own, that nobody else holds.
+   * Handles a request of the process `to`, which asks for `claimed` and no longer writes to other
+   * slots. Returns the slots that are now promised to it: the claimed ones that it is known to own
+   * (`owned`) and that no other process holds a promise for.
    */
   promise(to: PeerIdentity, number: number, claimed: SlotSet, owned: SlotSet, nowMs: number): SlotSet {
     const id = `${to.name} ${to.generation}`
@@ -40,7 +41,8 @@ export class Promises {
       if (other !== holder)
         for (const { slots, untilMs } of other.promised) if (nowMs < untilMs) granted.removeAll(slots)
     }
-    // An earlier promise stays if it is not renewed, because this response may be lost.
+    // An earlier promise for a claimed slot stays even if it is not renewed, because the holder
+    // relies on it if this response is lost.
     for (const { slots } of holder.promised) slots.retainAll(claimed).removeAll(granted)
     holder.promised = holder.promised.filter(({ slots, untilMs }) => nowMs < untilMs && slots.size > 0)
     holder.promised.push({ slots: granted.copy(), untilMs: nowMs + PROMISE_MS })

@@ -18,7 +18,7 @@ import type { PeerIdentity } from '../core/peers.ts'
 import { CALL_TIMEOUT_MS, PUBLISH_MS, TABLE_FETCH_AFTER_MS, TABLE_RETRY_MS } from '../options.ts'
 import type { OwnershipTransfer } from './transfer.ts'
 
-/** What is known of the table of a member. */
+/** The latest routing table that this member has received from another one. */
 export interface PeerRoutes {
   readonly generation: number
   readonly version: number
@@ -32,7 +32,7 @@ export class RoutingTableBroadcast {
   readonly #transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>
   readonly #conflicts: Pick<Conflicts, 'onLateRule'>
   readonly #peers = new Map<string, PeerRoutes>()
-  /** By member: the version that gossip has announced, until it is known. */
+  /** By member: the table version that gossip has announced, until this member has that table. */
   readonly #announced = new Map<string, { readonly peer: PeerIdentity; readonly version: number }>()
   #closed = false
   /** The version of this member's own table. */
@@ -55,13 +55,16 @@ export class RoutingTableBroadcast {
     calls.handle(CallKind.RoutingTableRequest, (_from, _body, respond) => respond?.(this.#encoded()))
   }
 
-  /** The last table of this process of a member. */
+  /** The latest routing table of this process of a member, if one was received. */
   of(name: string, generation: number | undefined): PeerRoutes | undefined {
     const table = this.#peers.get(name)
     return table?.generation === generation ? table : undefined
   }
 
-  /** Gossip has announced the version of a member's table. */
+  /**
+   * Called when gossip announces the version of a member's routing table. Fetches the table unless
+   * its broadcast arrives soon.
+   */
   onVersionAnnounced(peer: PeerIdentity, version: number): void {
     if (this.#has(peer, version)) return
     const isFetched = this.#announced.has(peer.name)
@@ -90,7 +93,8 @@ export class RoutingTableBroadcast {
       (failure, body) => {
         if (this.#closed) return
         const isRead = failure === null && body !== null
-        // If the table is malformed, this function is called again with a failure.
+        // If the table is malformed, `#read` throws, and the transport calls this callback again
+        // with a failure.
         if (isRead) this.#read(peer, body)
         done(isRead)
       },
@@ -101,7 +105,10 @@ export class RoutingTableBroadcast {
     this.#peers.delete(name)
   }
 
-  /** This member's table has changed. `primaries`: also the set of slots that it is primary of. */
+  /**
+   * Broadcasts this member's changed routing table. If `primaries` is true, it is sent at the end
+   * of the turn, otherwise within `PUBLISH_MS`.
+   */
   changed(primaries: boolean): void {
     if (!primaries) this.#publishLater()
     else if (!this.#dueNow) {
@@ -111,8 +118,8 @@ export class RoutingTableBroadcast {
   }
 
   /**
-   * Applies an invalidation rule here, and later on the other members. A known rule has no effect.
-   * `isRequest`: a client waits for it.
+   * Applies an invalidation rule here, and passes it on with the routing table. A known rule has no
+   * effect. `isRequest` means that a client waits for the rule.
    */
   invalidate(rule: InvalidationRule, isRequest: boolean = false): void {
     const { changes, hybrid, store } = this.#context
@@ -120,7 +127,8 @@ export class RoutingTableBroadcast {
     hybrid.observe(rule)
     this.#conflicts.onLateRule(rule, isRequest)
     changes.reportInvalidation(rule)
-    // Members forget older rules, and must not get them again from each other.
+    // An old prefix rule causes no broadcast, or members that have forgotten it would keep sending
+    // it to each other.
     if (rule.scope === 'database') this.changed(true)
     else if (rule.ms > hybrid.stampMs() - MIN_RULE_MS) this.changed(false)
   }
@@ -152,7 +160,8 @@ export class RoutingTableBroadcast {
 
   #read(from: PeerIdentity, body: Buffer): void {
     const { version, primaryVersion, rules, complete, primaries } = decodeTable(body)
-    // They may be newer than the version.
+    // The rules are applied even if the version is known, because a new rule does not always raise
+    // the version.
     for (const rule of rules) this.invalidate(rule)
     if (this.#has(from, version)) return
     const { members, table } = this.#context
@@ -164,13 +173,17 @@ export class RoutingTableBroadcast {
         if (news.size > 0) this.#transfer.onOwnerHeard(news, term)
       }
     })
-    // The terms of a dead member may have been ignored. If it is refuted, its table is read again.
+    // The terms of a dead member may have been ignored. Its table is not stored, so that it is read
+    // again if the member refutes its death.
     if (members.isGone(from.name, from.generation)) return
     this.#peers.set(from.name, { generation: from.generation, version, primaryVersion, primary, complete })
     this.#context.routesChangedSoon()
   }
 
-  /** The slots whose term is new. A new owner's confirmation of a transfer counts as new. */
+  /**
+   * Selects the slots for which `term` is news to this member. This includes its migrating slots,
+   * for which the announcement confirms the transfer.
+   */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context
     const news = filterRanges(slots, table.termRangeEnd, (slot) => table.term(slot) !== term)

@@ -59,7 +59,9 @@ export class Stability {
     for (const [term, slots] of table.primariesByTerm()) transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
   }
 
-  /** Notes missing members, and lets the store forget old invalidation rules. Runs once a second. */
+  /**
+   * Notes missing members, and lets the store forget old invalidation rules. Runs once a second.
+   */
   review(nowMs: number): void {
     const { hybrid, mayCopiesReturn, members, store, table, view } = this.#context
     if (members.unreachable().length > 0) this.#noteTrouble()
@@ -70,7 +72,9 @@ export class Stability {
       store.forgetRules(hybrid.physicalMs(), nowMs - Math.max(this.#troubleMs, this.#absenceMs) < CALM_MS)
   }
 
-  /** Replaces minority and provisional terms whose cause has been gone for long enough. O(slots). */
+  /**
+   * Replaces minority and provisional terms whose cause has been gone for long enough. O(slots).
+   */
   raiseRanks(nowMs: number): void {
     if (this.#parts.failover.isUnused) return
     for (const [term, slots] of this.#context.table.primariesByTerm()) {

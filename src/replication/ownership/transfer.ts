@@ -18,9 +18,9 @@
  * 5. At the next tick after the confirmation, the remaining slots are offered again. Their batches
  * get the same term, so that routing tables stay small.
  *
- * A batch costs CPU time on all members, and requests wait if batches follow each other closely.
- * So offers are paced, and the targets take turns. The first batches of a process are small,
- * because V8 compiles their code.
+ * A batch costs CPU time on all members, and requests wait if batches follow each other closely. So
+ * offers are paced, and the targets are served round robin. The first batches of a process are
+ * small, because V8 compiles their code.
  */
 
 import assert from 'node:assert/strict'
@@ -66,7 +66,7 @@ interface PendingTransfer {
 interface Request {
   readonly from: PeerIdentity
   readonly atMs: number
-  /** The slots that were accepted when the record was read. `null` before that. */
+  /** The slots that this member took over when it read the transfer record. `null` before that. */
   taken: SlotSet | null
 }
 
@@ -74,17 +74,17 @@ export class OwnershipTransfer {
   readonly #context: Context
   readonly #replicas: Replicas
   readonly #streams: Pick<SlotStreams, 'transferred' | 'end'>
-  /** Targets with a pending offer. */
+  /** The members that have not yet responded to an offer. */
   readonly #offered = new Set<string>()
-  /** By target, oldest first: offers that wait for their turn. */
+  /** By target, oldest first: the offers that the pacing has delayed. */
   readonly #delayed = new Map<string, { readonly slots: SlotSet; readonly earlier: Term | null }>()
-  /** The end of the time that earlier offers have reserved, in ms of the clock. */
+  /** Until when earlier batches have used up the pace of transfers, in monotonic ms. */
   #pacedUntilMs = 0
   #isPaced = true
   #pendingTransfers: PendingTransfer[] = []
-  /** By number: offers that this member has accepted as a target. */
+  /** The offers that this member has answered as a target, by the number that it gave them. */
   readonly #requests = new Map<number, Request>()
-  /** By number: the slots of offers whose transfer records would still be accepted. */
+  /** By number of the offer: the slots whose transfer record this member would still accept. */
   readonly #awaited = new Map<number, SlotSet>()
   #nextNumber = 1
   transferredTotal = 0
@@ -104,12 +104,12 @@ export class OwnershipTransfer {
     )
   }
 
-  /** Whether an offer or a transfer of this member waits for its turn or its target. */
+  /** Whether this member has an offer or a transfer that is delayed or waits for its target. */
   get isPending(): boolean {
     return this.#delayed.size + this.#offered.size + this.#pendingTransfers.length > 0
   }
 
-  /** From now on, each target gets a batch in each tick. */
+  /** Ends the pacing of transfers, so that each target gets a batch in every tick. */
   hurry(): void {
     this.#isPaced = false
   }
@@ -122,12 +122,13 @@ export class OwnershipTransfer {
     for (const [target, slots] of offers) this.#offer(target, slots, null)
   }
 
-  /** Slots that should and can move to another member, by member. */
+  /** The slots that are ready to move back to their preferred owners, by owner. */
   #returns(nowMs: number): Map<string, SlotSet> {
     const returns = new Map<string, SlotSet>()
     const { self, table, view } = this.#context
     const slots = table.primarySet()
-    // Clients keep their connections to this primary for days, and a move would forward them all.
+    // The slot of the unsharded databases stays here. Clients keep their connections to its primary
+    // for days, and all their requests would be forwarded after a move.
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
     forEachRange(slots, this.#replicas.rangeEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
@@ -136,14 +137,19 @@ export class OwnershipTransfer {
     return returns
   }
 
-  /** A member has announced that it owns these slots. */
+  /**
+   * Adopts the term under which another member has announced these slots. For migrating slots, this
+   * confirms their transfer.
+   */
   onOwnerHeard(slots: SlotSet, term: Term): void {
     const { table } = this.#context
     if (table.migrating > 0) this.onTaken(table.activeSlots.copy().retainAll(slots), term)
     for (const slot of slots) if (table.term(slot) !== term) table.adopt(slot, term)
   }
 
-  /** The new owner of migrating slots has confirmed them under `term`. */
+  /**
+   * Completes the transfer of migrating slots, which their new owner has confirmed under `term`.
+   */
   onTaken(slots: SlotSet, term: Term): void {
     const { clock, table } = this.#context
     const moved = new SlotSet()
@@ -155,15 +161,17 @@ export class OwnershipTransfer {
       }
     })
     for (const slot of moved) this.#replicas.release(slot)
-    // A late confirmation through a third member says nothing about the writes since the transfer.
+    // The copies count as current at the time of the transfer, not now: a late confirmation says
+    // nothing about the new owner's writes since then.
     const transfer = this.#pendingTransfers.find((pending) => sameTerm(pending.term, term))
     this.#streams.transferred(moved, transfer?.sentMs ?? clock.now())
     this.transferredTotal += moved.size
   }
 
   /**
-   * A transfer record was read in the stream of `from`. Returns the set to which the accepted slots
-   * must be added, or `null` if this member does not accept the transfer.
+   * Called on the target when it reads a transfer record in the stream of `from`. Returns the set
+   * to which the caller must add the slots that it takes, or `null` if the transfer is not
+   * accepted.
    */
   acceptTransfer(from: PeerIdentity, number: number, nowMs: number): SlotSet | null {
     const request = this.#requests.get(number)
@@ -175,8 +183,8 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Whether this member would still accept a transfer of the slot. Other members may have read the
-   * record already.
+   * Whether this member expects a transfer record for the slot. Requests for the slot wait
+   * meanwhile, because other members may have read the record and already send them here.
    */
   isImporting(slot: number, nowMs: number): boolean {
     this.#expireOffers(nowMs)
@@ -192,8 +200,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Moves slots of this member to a new term of its own, together with their replicas. Used after a
-   * failed transfer to `from`, and to raise their rank. `like` gives the rank and the history.
+   * Gives slots of this member a new term of its own, which their replicas follow. This reverts a
+   * failed transfer to `from`, or raises the rank of a term. `like` supplies the rank and the
+   * history.
    */
   takeNewTerm(slots: SlotSet, like: Term, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
@@ -208,8 +217,8 @@ export class OwnershipTransfer {
   }
 
   /**
-   * A stamp above all terms of the slots, even if one comes from a clock that is ahead. Replicas
-   * ignore a lower term.
+   * Returns a stamp above all terms of the slots, even a term from a clock that is ahead, because
+   * replicas ignore a lower term.
    */
   #stampAbove(slots: SlotSet): Stamp {
     return this.#context.hybrid.nextAbove(this.#highest(slots))
@@ -221,7 +230,10 @@ export class OwnershipTransfer {
     return highest
   }
 
-  /** The member that should have the slot, if it stays and has been in sync for long enough. */
+  /**
+   * The preferred owner of the slot, if it is not leaving and its copy has been in sync for long
+   * enough.
+   */
   #returning(slot: number, nowMs: number): string | undefined {
     const preferred = this.#replicas.preferredOwner(slot)
     const sender = this.#replicas.of(slot).find(({ peer }) => peer.name === preferred)
@@ -229,7 +241,10 @@ export class OwnershipTransfer {
     return nowMs - sender.sinceMs.get(slot) >= IN_SYNC_BEFORE_RETURN_MS ? preferred : undefined
   }
 
-  /** `earlier`: the term of the previous batch. */
+  /**
+   * Offers slots to `target`, and transfers a batch of those that it accepts. `earlier` is the term
+   * of the previous batch, which is reused if possible.
+   */
   #offer(target: string, slots: SlotSet, earlier: Term | null): void {
     const continues = this.#pendingTransfers.some((one) => one.target.name === target && one.rest.size > 0)
     if (slots.size === 0 || continues || this.#offered.has(target) || this.#delayed.has(target)) return
@@ -256,7 +271,10 @@ export class OwnershipTransfer {
     })
   }
 
-  /** Whether the pace allows a batch of these slots before the next tick. Counts it, if so. */
+  /**
+   * Reserves time for a batch of these slots. Returns false if the pace allows no further batch
+   * before the next tick.
+   */
   #reserveBatch(slots: SlotSet): boolean {
     const nowMs = this.#context.clock.now()
     if (this.#isPaced && this.#pacedUntilMs >= nowMs + TICK_MS) return false
@@ -274,7 +292,8 @@ export class OwnershipTransfer {
     const slots = new SlotSet()
     const batchSlots = this.#isPaced ? TRANSFER_BATCH_SLOTS : HURRIED_BATCH_SLOTS
     const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
-    // The new term keeps the rank and the history, so slots that differ need batches of their own.
+    // The new term keeps the rank and the history of the old one, so a batch has only slots that
+    // agree in both.
     const isAlike = (a: Term, b: Term): boolean => compareRanks(a, b) === 0 && sameHistory(a, b)
     let like: Term | undefined
     for (const slot of rest) {
@@ -313,7 +332,8 @@ export class OwnershipTransfer {
       if (this.#unconfirmed(transfer).size === 0) {
         this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - transfer.sentMs)
         this.#pendingTransfers = this.#pendingTransfers.filter((other) => other !== transfer)
-        // After a question, the target is slow or has refused. The next regular offer decides.
+        // Only a timely confirmation continues with the remaining slots. A target that was slow or
+        // has refused waits for the next regular offer.
         if (nowMs - transfer.sentMs < TAKE_BACK_MS) this.#offer(transfer.target.name, transfer.rest, transfer.term)
       } else if (nowMs - transfer.sentMs >= TAKE_BACK_MS && !transfer.asking) this.#ask(transfer)
     }
@@ -328,7 +348,10 @@ export class OwnershipTransfer {
     return unconfirmed
   }
 
-  /** Asks a silent target, through a third member if necessary, until it responds or is gone. */
+  /**
+   * Asks a target that has not confirmed a transfer which slots it has taken, and takes the others
+   * back. The next tick repeats a failed call.
+   */
   #ask(transfer: PendingTransfer): void {
     transfer.asking = true
     const { relayedCalls, logger } = this.#context
@@ -363,8 +386,8 @@ export class OwnershipTransfer {
   }
 
   /**
-   * The slots that were accepted under a number. After this call, a record that has not been read
-   * yet is no longer accepted.
+   * On the target: returns the slots that it has taken for the offer `number`. If it has not read
+   * the transfer record yet, it will no longer accept it.
    */
   #confirm(number: number): Buffer {
     const taken = this.#requests.get(number)?.taken ?? null

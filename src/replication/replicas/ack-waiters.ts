@@ -2,8 +2,8 @@
  * Ack waiters: wait until replicas have received the writes of this member. `ack=replica` needs one
  * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that have them.
  *
- * A replica that is leaving may end at any moment. No write is accepted on its account, but it
- * confirms those that were accepted earlier if there is no other replica.
+ * A replica that is leaving may end at any moment. It does not count when a write is admitted, but
+ * if there is no other replica, it acknowledges the writes that were admitted earlier.
  *
  * A complete copy takes over before a partial one. So while a replica is in sync and responds, a
  * write is not acknowledged without it.
@@ -58,7 +58,8 @@ export class AckWaiters {
       const cancel = sender.onAcknowledged(slot, (arrival) => {
         open.delete(sender)
         if (arrival === 'held') held.add(sender)
-        // The replica is alive and lacks the write. It may have become the primary.
+        // `void` means that the replica is alive but lacks the write. It may have become the
+        // primary.
         isVoid ||= arrival === 'void' && (all || complete.includes(sender))
         const isInComplete =
           complete.some((one) => held.has(one)) || (!isVoid && !complete.some((one) => open.has(one)))
@@ -73,8 +74,9 @@ export class AckWaiters {
 
   /**
    * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or for
-   * `timeoutMs`. Calls `done` once with the spans: at least `i + 1` replicas of each slot have all
-   * writes of the last `spansMs[i]`. `null` as soon as this member is not primary of a slot.
+   * `timeoutMs`. Then calls `done` with durations in ms: at least `i + 1` replicas of each slot
+   * have all writes of the last `spansMs[i]`. Calls `done` with `null` as soon as this member is no
+   * longer primary of one of the slots.
    */
   spans(
     slots: readonly number[],
@@ -105,7 +107,7 @@ export class AckWaiters {
     }
     for (const sender of [...behind]) {
       const cancel = sender.onAllAcknowledged((arrival) => {
-        // A replica that lost its place in the stream begins a new span.
+        // A replica whose stream has started over no longer lags either: its span begins anew.
         if (arrival !== 'gone') behind.delete(sender)
         if (timer !== null) look()
       })
@@ -114,7 +116,7 @@ export class AckWaiters {
     look()
   }
 
-  /** In descending order, without the replicas that are `behind`. */
+  /** Computes the result of `spans`, in descending order. Replicas in `behind` do not count. */
   #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
     let shortest: number[] | null = null
     for (const slot of slots) {

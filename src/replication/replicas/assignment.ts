@@ -1,8 +1,8 @@
 /**
  * Replica assignment: which members should have copies of a slot, for this member as its primary.
  *
- * The result depends only on the preference order of the slot, which a range of slots shares. It
- * is therefore computed once for each range (`Ring.rangeIndex`), and again after the view, the
+ * The result depends only on the preference order of the slot, which a range of slots shares. It is
+ * therefore computed once for each range (`Ring.rangeIndex`), and again after the view, the
  * connections or the sets of silent and unreachable members have changed.
  */
 import type { ClusterView } from '../../placement/index.ts'
@@ -25,9 +25,9 @@ export class AssignmentCache {
   readonly #senders: ReadonlyMap<string, ReplicationSender>
   #view: ClusterView | null = null
   #unreachable: ReadonlySet<string> = new Set()
-  /** The unreachable and the silent members, once they are needed. */
+  /** The names of the unreachable and the silent members. `null` until they are needed. */
   #cutOff: ReadonlySet<string> | null = null
-  /** By rangeIndex. */
+  /** The computed assignments, by `Ring.rangeIndex`. */
   readonly #assignments = new Map<number, Assignment>()
 
   constructor(context: Pick<Context, 'self' | 'view'>, senders: ReadonlyMap<string, ReplicationSender>) {
@@ -35,19 +35,22 @@ export class AssignmentCache {
     this.#senders = senders
   }
 
-  /** Assigns the slots of these members to others. */
+  /** Assigns the copies of these unreachable members to other members. */
   excludeUnreachable(names: ReadonlySet<string>): void {
     this.#unreachable = names
     this.sendersChanged()
   }
 
-  /** A connection was added or removed, or has begun or ceased to be silent. */
+  /**
+   * Clears the cache after a stream was added or removed, or its replica became or ceased to be
+   * silent.
+   */
   sendersChanged(): void {
     this.#cutOff = null
     this.#assignments.clear()
   }
 
-  /** O(1), except for the first slot of each range. */
+  /** Returns the assignment of the slot. O(1), except for the first slot of each range. */
   of(slot: number): Assignment {
     const view = this.#context.view()
     if (view !== this.#view) {
@@ -82,7 +85,10 @@ export class AssignmentCache {
     return assignment
   }
 
-  /** The last choice for a substitute. It confirms writes as long as it runs. */
+  /**
+   * Chooses a leaving member as the substitute of last resort. It acknowledges writes for as long
+   * as it runs.
+   */
   #leaving(view: ClusterView, cutOff: ReadonlySet<string>): string[] {
     return [...this.#senders.keys()].filter((name) => view.isLeaving(name) && !cutOff.has(name)).slice(0, 1)
   }

@@ -8,8 +8,8 @@
  * snapshot of the slots that differ, and an in-sync frame after it.
  *
  * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
- * replicas, which get only new writes. After `UNREACHABLE_AFTER_MS`, or if its backlog was dropped,
- * they are assigned its slots. Only the primary decides this.
+ * replicas, which get only new writes, similar to hinted handoff. After `UNREACHABLE_AFTER_MS`, or
+ * if its backlog was dropped, they are assigned its slots. Only the primary decides this.
  */
 
 import assert from 'node:assert/strict'
@@ -53,15 +53,15 @@ export class Replicas {
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
   /**
-   * By slot: since when all assigned replicas have been in sync, in ms of the clock. -1 while one
-   * is not.
+   * By slot: since when all assigned replicas have been in sync, in monotonic ms. -1 while one is
+   * not.
    */
   readonly #inSyncSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /** Live members that this member cannot stream to. */
   #unreachable: ReadonlySet<string> = new Set()
   #dirty = true
   #epochs = 0
-  /** The number of beats until the next background comparison. */
+  /** Number of heartbeats to skip before the next anti-entropy comparison. */
   #skippedBeats = 0
 
   constructor(context: Context, evictions: Evictions) {
@@ -93,20 +93,26 @@ export class Replicas {
     return false
   }
 
-  /** The latest `heardMs` of all live members. `-Infinity` if none has acknowledged anything. */
+  /**
+   * When any live member was last heard, in monotonic ms. `-Infinity` if none has acknowledged
+   * anything.
+   */
   heardMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY
     for (const { heardMs } of this.#senders.values()) lastMs = Math.max(lastMs, heardMs)
     return lastMs
   }
 
-  /** The number of live members if no stream to them is open and one has been. Otherwise 0. */
+  /**
+   * The number of live members from which this one is cut off, because all its streams are broken.
+   * 0 if any stream is open, or none ever was.
+   */
   cutOffFrom(): number {
     for (const sender of this.#senders.values()) if (sender.isOpen) return 0
     return Number.isFinite(this.heardMs()) ? this.#senders.size : 0
   }
 
-  /** Period of heartbeats in ms. It grows with the cluster, so that their number does not. */
+  /** Period of heartbeats in ms. It grows with the cluster, to limit the heartbeats per second. */
   get quietBeatMs(): number {
     return QUIET_BEAT_MS * Math.max(1, Math.ceil(this.#senders.size / MEMBERS_PER_QUIET_BEAT))
   }
@@ -158,10 +164,10 @@ export class Replicas {
 
   /**
    * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
-   * caller sets the version. `delta`: how the value follows from the previous one.
+   * caller sets the version. `delta` is the command that derived the value from the previous one.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
-    // A single member skips the lookup by slot, which usually misses the CPU cache.
+    // A member without peers skips the lookup of the replicas, which usually misses the CPU cache.
     const replicas = this.#senders.size === 0 ? NOBODY : this.of(slot)
     if (replicas.length > 0 && !this.#evictions.admit(entry, slot, replicas)) return 'full'
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
@@ -171,11 +177,11 @@ export class Replicas {
 
   /** Streams the entry that the store has just applied, in a slot that this member holds. */
   append(entry: Entry, slot: number, delta?: Delta): void {
-    // The only member has nothing to do.
     if (this.#senders.size === 0) return
     const replicas = this.#bySlot[slot] as readonly ReplicationSender[]
     const { store } = this.#context
-    // A tombstone frees the memory of an entry that may have been protected.
+    // A tombstone that frees memory counts as protected, because the entry that it replaces may
+    // have been protected.
     const isProtected = !store.isEvictable(entry) && (!entry.tombstone || store.growthBytes < 0)
     for (let i = 0; i < replicas.length; i++)
       (replicas[i] as ReplicationSender).memory.add(store.growthBytes, isProtected)
@@ -189,13 +195,19 @@ export class Replicas {
     for (let i = 0; i < replicas.length; i++) (replicas[i] as ReplicationSender).writeEntry(entry)
   }
 
-  /** The stored value, because that of `entry` may have moved in the store. */
+  /**
+   * Streams the whole entry instead of a delta. The entry is looked up again, because its value may
+   * have moved in the store.
+   */
   #writeWhole(replica: ReplicationSender, { key, keyStart, keyEnd }: Entry, slot: number): void {
     const stored = new Entry()
     if (this.#context.store.peek(key, keyStart, keyEnd, stored, slot)) replica.writeEntry(stored)
   }
 
-  /** `isConflict`: the entry was evicted because a deposed primary has written its key. */
+  /**
+   * Streams the removal of an entry. `isConflict` means that it was evicted because a deposed
+   * primary has written its key.
+   */
   writeDrop(entry: Entry, slot: number, isConflict: boolean = false): void {
     const replicas = this.of(slot)
     for (let i = 0; i < replicas.length; i++) {
@@ -205,14 +217,14 @@ export class Replicas {
     }
   }
 
-  /** A replica that follows another primary does not acknowledge it. */
+  /** Streams a no-op. Its acknowledgement proves that a replica still follows this primary. */
   writeNoOp(slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.write((frames) => frames.noOp())
   }
 
   /**
-   * This member's slots by the member that could take them over: the first available one in
-   * preference order that is in sync.
+   * Groups this member's slots by the member that could take them over: the first available one in
+   * preference order whose copy is in sync.
    */
   transferTargets(nowMs: number): Map<string, SlotSet> {
     const { table, view } = this.#context
@@ -226,7 +238,7 @@ export class Replicas {
       seen.addAll(slots)
       targets.set(name, slots)
     }
-    // Most slots have one replica, and need no look at the ring.
+    // Only slots with several in-sync replicas need the preference order of the ring.
     for (const slots of targets.values()) slots.removeAll(shared)
     for (const slot of shared) addToGroup(targets, this.#target(slot, nowMs) as string, slot)
     return targets
@@ -250,7 +262,10 @@ export class Replicas {
     return this.#bySlot[slot] as readonly ReplicationSender[]
   }
 
-  /** For runs with the same assignment and the same replicas in the same states. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same assignment, and the same
+   * replicas in the same states.
+   */
   readonly rangeEnd: RangeEnd = (from, to) => {
     let end = sameUntil(this.#bySlot, from, this.#context.view().ring.rangeEnd(from, to))
     for (const sender of this.of(from)) end = sender.rangeEnd(from, end)
@@ -258,7 +273,8 @@ export class Replicas {
   }
 
   /**
-   * For how long all assigned replicas have been in sync, in ms. -1 while one is not, or is silent.
+   * For how long all assigned replicas of the slot have been in sync, in ms. -1 while one of them
+   * is out of sync or silent.
    */
   inSyncForMs(slot: number, nowMs: number): number {
     const since = this.#inSyncSinceMs[slot] as number
@@ -296,7 +312,7 @@ export class Replicas {
       sender.onAllAcknowledged(() => awaited.delete(sender) && awaited.size === 0 && write())
   }
 
-  /** This member no longer streams the slot. */
+  /** Stops streaming the slot to its replicas. */
   release(slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.stopReplicating(slot)
     this.#bySlot[slot] = NOBODY
@@ -304,8 +320,9 @@ export class Replicas {
   }
 
   /**
-   * This member has just become primary under `term` and written nothing yet, so new replicas miss
-   * nothing of this term. After a transfer, the former owner has all entries and becomes a replica.
+   * Starts the streams of slots that this member has just become primary of. It must have written
+   * nothing under `term` yet, so that the replicas miss nothing. After a transfer, the former owner
+   * has all entries and becomes a replica.
    */
   ownershipTaken(term: Term, slots: SlotSet): void {
     const { table } = this.#context
@@ -315,7 +332,7 @@ export class Replicas {
   }
 
   tick(nowMs: number): void {
-    // After a pause, all members seem silent.
+    // A fenced member judges nobody, because after a pause of its own, all members seem silent.
     if (!this.#context.isFenced()) this.#findSilent(nowMs)
     if (this.#dirty) {
       this.#dirty = false
@@ -354,12 +371,12 @@ export class Replicas {
     for (const snapshots of this.#snapshots.values()) snapshots.close()
   }
 
-  /** Live members that this member cannot stream to. */
+  /** Number of live members that this member cannot stream to. */
   get unreachable(): number {
     return this.#unreachable.size
   }
 
-  /** The replicas of the slots, each with its slots. */
+  /** Groups the slots by the replicas that receive their writes. */
   #bySender(slots: SlotSet): Map<ReplicationSender, SlotSet> {
     const bySender = new Map<ReplicationSender, SlotSet>()
     for (const slot of slots) for (const sender of this.of(slot)) addToGroup(bySender, sender, slot)
@@ -378,7 +395,8 @@ export class Replicas {
   #findUnreachable(nowMs: number): void {
     const unreachable = new Set<string>()
     for (const sender of this.#senders.values()) {
-      // Without the backlog, only a whole copy is certain to have the missed writes.
+      // A replica whose backlog was dropped cannot catch up from the stream, so it is replaced
+      // sooner.
       const limitMs = sender.hasLostBacklog ? SILENT_MS : UNREACHABLE_AFTER_MS
       if (sender.silentMs(nowMs) > limitMs) unreachable.add(sender.peer.name)
     }
@@ -419,8 +437,8 @@ export class Replicas {
   }
 
   /**
-   * Returns the replicas that receive the writes of a run from now on: the assigned ones, and
-   * temporary or leaving ones that are still needed. The others are removed.
+   * Returns the replicas that receive the writes of the slots `[from, to)` from now on: `replicas`,
+   * plus the temporary or leaving ones that are still needed. Adds the others to `unfollow`.
    */
   #keep(
     from: number,
@@ -434,11 +452,12 @@ export class Replicas {
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
       const follows = current && sender.state(from) !== ReplicaState.NotReplicated && !this.#unreachable.has(name)
-      // The last replica has to confirm the writes that are in progress when it begins to leave.
+      // The last replica stays even if it is leaving, because writes in progress wait for its
+      // acknowledgement.
       const isLast = sender.isLeaving && replicas.length === 0
       if (follows && (isLast || !this.#assignedInSync(from))) kept = [...kept, sender]
-      // Also a replica that has followed another primary and may think that this one still streams
-      // to it.
+      // The unfollow frame also goes to a replica that has switched to another primary, because it
+      // may think that this one still streams to it.
       else if (current) addToGroup(unfollow, sender, from, to)
     }
     return kept
@@ -454,8 +473,8 @@ export class Replicas {
         if (nowMs >= sender.compareAtMs(from) && this.#shouldHoldCopy(from, sender, nowMs)) compared.addRange(from, to)
         return
       }
-      // The replica has read the digest or the whole snapshot, and does not report that it is in
-      // sync.
+      // The replica has read the digest or the whole snapshot, and is still not in sync. So it
+      // needs a snapshot, or its snapshot has failed.
       for (let slot = from; slot < to; slot++) {
         if (state === ReplicaState.Comparing) snapshots.begin(slot)
         else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
@@ -472,7 +491,8 @@ export class Replicas {
    */
   compareInSync(nowMs: number): void {
     const { store, table } = this.#context
-    // With hidden entries, a digest reads its whole slot. Replicas may need longer to remove them.
+    // Comparisons pause while the store removes invalidated entries, because a digest would have to
+    // read its whole slot. They pause as long again afterwards, because replicas may be slower.
     this.#skippedBeats = store.hasHiddenEntries
       ? Math.min(MAX_SKIPPED_BEATS, this.#skippedBeats + 1)
       : Math.max(0, this.#skippedBeats - 1)
@@ -504,7 +524,7 @@ export class Replicas {
     return Array.from(slots, (slot) => ({ slot, digest: digestOf(this.#context.store, slot) }))
   }
 
-  /** The snapshots of the slots are in the stream. */
+  /** Ends the snapshots of the slots with an in-sync frame, whose digests the replica verifies. */
   #writeInSync(sender: ReplicationSender, slots: SlotSet): void {
     sender.setStates(slots, ReplicaState.SnapshotSent)
     sender.noteStateFrame(slots)
@@ -513,8 +533,8 @@ export class Replicas {
   }
 
   /**
-   * True for assigned replicas. True for others only if this member is stopping and no assigned
-   * replica could take over.
+   * Whether the replica should get a complete copy of the slot. An assigned replica does. Another
+   * one does only if this member is stopping and no replica could take over.
    */
   #shouldHoldCopy(slot: number, sender: ReplicationSender, nowMs: number): boolean {
     if (this.#assignments.of(slot).assignedReplicas.includes(sender)) return true
@@ -527,7 +547,8 @@ export class Replicas {
 
   #assignedInSync(slot: number): boolean {
     const { assignedReplicas: assigned, isFullyAssigned } = this.#assignments.of(slot)
-    // With too few members, no copy is superfluous.
+    // While the slot has too few assigned replicas, the result is false, so that no other copy is
+    // dropped.
     if (!isFullyAssigned) return false
     for (const sender of assigned) if (sender.state(slot) !== ReplicaState.InSync) return false
     return true

@@ -19,7 +19,7 @@ import {
 } from '../options.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
 
-/** What this member has sent in snapshots to all members. */
+/** The bytes and entries that this member has sent in snapshots to all members. */
 export interface SnapshotTotals {
   bytes: number
   entries: number
@@ -27,7 +27,10 @@ export interface SnapshotTotals {
 
 interface Job {
   readonly slot: number
-  /** When the slot got the state `SendingSnapshot`. A later snapshot has another time. */
+  /**
+   * When the slot entered the state `SendingSnapshot`. This tells the job from a later one for the
+   * same slot.
+   */
   readonly sinceMs: number
   /** Where the scan of the slot continues. `null` before the first part. */
   position: number | null
@@ -37,7 +40,7 @@ export class Snapshots {
   readonly #context: Pick<Context, 'discards' | 'store'>
   readonly #sender: ReplicationSender
   readonly #totals: SnapshotTotals
-  /** In the order of sending. */
+  /** The unfinished snapshots, in the order in which they are sent. */
   readonly #jobs = new Set<Job>()
   #finished: Job[] = []
   #partsInFlight = 0
@@ -56,14 +59,17 @@ export class Snapshots {
     this.#continueLater = coalesced(context.clock, ROUND_MS, () => this.#continue())
   }
 
-  /** The snapshot ends without notice if the slot leaves the state `SendingSnapshot`. */
+  /**
+   * Queues a snapshot of the slot. It is dropped silently if the slot leaves the state
+   * `SendingSnapshot`.
+   */
   begin(slot: number): void {
     this.#sender.setState(slot, ReplicaState.SendingSnapshot)
     this.#jobs.add({ slot, sinceMs: this.#sender.sinceMs.get(slot), position: null })
     this.#continueSoon()
   }
 
-  /** The slots whose last part was written since the previous call. */
+  /** Returns the slots whose snapshots were completely written since the previous call. */
   takeFinished(): number[] {
     const finished = this.#finished.filter((job) => this.#isCurrent(job))
     this.#finished = []
@@ -81,7 +87,7 @@ export class Snapshots {
   #continue(): void {
     if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
     if (!this.#writePart()) {
-      // The acknowledgement tells whether memory has become free.
+      // The replica's acknowledgement of the heartbeat reports whether it has free memory again.
       this.#sender.sendHeartbeat()
       this.#continueLater()
       return
@@ -94,11 +100,12 @@ export class Snapshots {
     this.#continueSoon()
   }
 
-  /** Returns false if the next job has to wait. */
+  /** Writes the next part of the snapshots into the stream. Returns false if it has to wait. */
   #writePart(): boolean {
     const { discards, store } = this.#context
     const sender = this.#sender
-    // Without any memory left, the replica still has to see a frame to decline the snapshot.
+    // Backpressure: wait while the replica has no memory for snapshots. If evictions cannot free
+    // any, one part is still sent, so that the replica can decline the snapshot.
     if (sender.memory.snapshotBytes <= 0 && (sender.memory.roomBytes > 0 || this.#partsInFlight > 0)) return false
     let [entries, bytes, reads] = [0, 0, 0]
     const isFull = (): boolean =>
@@ -124,7 +131,7 @@ export class Snapshots {
         job.position = store.scanSlot(job.slot, job.position, add, MAX_SNAPSHOT_ENTRIES_READ)
         frames.endSnapshot()
       })
-      // The store also reads hidden entries.
+      // The scan also reads the invalidated entries that it skips, so they count towards the limit.
       reads += 1 + (store.hasHiddenEntries ? store.slotEntries(job.slot) : 0)
       if (job.position !== null) break
       this.#jobs.delete(job)

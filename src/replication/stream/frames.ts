@@ -40,19 +40,25 @@ export const FRAME_HEADER_BYTES = 5
 
 export interface DigestCheck {
   readonly slot: number
-  /** `null` if it includes hidden entries, which the copies remove at different times. */
+  /**
+   * The digest of the primary's copy. `null` if it would include invalidated entries, which the
+   * copies remove at different times.
+   */
   readonly digest: { readonly high: number; readonly low: number } | null
 }
 
-/** What the sender had read when it closed a message or heartbeat. */
+/** The state of the sender that ends each message and heartbeat. */
 export interface Progress {
-  /** The latest `StreamAck.sentMs`, or 0. */
+  /** The `sentMs` of the latest acknowledgement that the sender has read, or 0. */
   readonly echo: number
-  /** The stream has all changes of keys since the acknowledgement that asked for them. */
+  /** Whether the stream has reported all key changes since the replica asked for them. */
   readonly hasChanges: boolean
-  /** Somebody waits for the acknowledgement of this message. */
+  /** Whether the sender waits for the acknowledgement, so that the replica must not delay it. */
   readonly isAwaited: boolean
-  /** `Store.usedIndexes` of the sender. */
+  /**
+   * The search indexes that the sender's store uses (`Store.usedIndexes`), so that the replica
+   * keeps them too.
+   */
   readonly indexes: number
 }
 
@@ -81,12 +87,15 @@ const NO_ENTRY = new Entry()
 
 /** Collects the frames of one message. */
 export class FrameWriter {
-  /** The frames, after room for the header. */
+  /** The frames of the message, after space that is reserved for its header. */
   readonly #writer = new ByteWriter()
-  /** Apart from the other frames, so that these stay consecutive and are looked up together. */
+  /**
+   * Key changes and reads are collected separately, so that the entry frames stay consecutive and
+   * the replica can look them up in one batch.
+   */
   readonly #changes = new ByteWriter(1024)
   readonly #accesses = new ByteWriter(1024)
-  /** The positions of the bodies of the last unit and the last snapshot frame. */
+  /** The offsets at which the bodies of the latest atomic unit and snapshot frame begin. */
   #unitAt = 0
   #snapshotAt = 0
 
@@ -98,7 +107,10 @@ export class FrameWriter {
     return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length + this.#accesses.length
   }
 
-  /** Adds a change for a member that observes this one. `null`: any key may have changed. */
+  /**
+   * Adds a key change for a member that observes this one. A `null` entry means that any key may
+   * have changed.
+   */
   change(entry: Entry | null, event: number): void {
     const { key, keyStart, keyEnd, origin } = entry ?? NO_ENTRY
     const length = keyEnd - keyStart
@@ -112,7 +124,10 @@ export class FrameWriter {
     else this.#changes.text(origin)
   }
 
-  /** Adds a read of an entry, with its access mark. */
+  /**
+   * Adds a read of an entry, with its access mark (the time of the access and the number of
+   * reuses).
+   */
   access({ key, keyStart, keyEnd }: Entry, accessMark: number): void {
     this.#accesses
       .u32(accessMark)
@@ -120,7 +135,10 @@ export class FrameWriter {
       .raw(key, keyStart, keyEnd)
   }
 
-  /** The calls of `snapshotEntry` until `endSnapshot` are a part of the snapshot of a slot. */
+  /**
+   * Begins a frame with one part of a slot's snapshot. `snapshotEntry` adds entries until
+   * `endSnapshot`.
+   */
   beginSnapshot(slot: number, isFirst: boolean): void {
     this.#snapshotAt = this.#begin(FrameType.Snapshot)
     this.#writer.u16(slot).u8(isFirst ? 1 : 0)
@@ -142,7 +160,10 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** The entry without its value, the version before it, and the command that changed the value. */
+  /**
+   * Adds a write as a delta: the entry without its value, the previous version, and the command
+   * that changed the value.
+   */
   delta(entry: Entry, delta: Delta): void {
     const at = this.#begin(FrameType.Delta)
     encodeEntry(this.#writer, entry, false)
@@ -158,7 +179,7 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** The frames until `endUnit` are the body of one frame. */
+  /** Begins the frame of an atomic unit. The frames until `endUnit` are nested in it. */
   beginUnit(): void {
     this.#unitAt = this.#begin(FrameType.Unit)
   }
@@ -167,12 +188,18 @@ export class FrameWriter {
     this.#end(this.#unitAt)
   }
 
-  /** Has no effect. Its acknowledgement confirms that the replica follows this primary. */
+  /**
+   * Adds a frame without effect. Its acknowledgement confirms that the replica follows this
+   * primary.
+   */
   noOp(): void {
     this.#end(this.#begin(FrameType.NoOp))
   }
 
-  /** `fresh`: this term has had no write yet, so a transferred copy misses nothing. */
+  /**
+   * Tells the replica to follow this primary for the slots in `checks`. `fresh` means that `term`
+   * has had no write yet, so a copy that has followed the transfer misses nothing.
+   */
   follow(term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     this.#termAndChecks(FrameType.Follow, term, checks, fresh)
   }
@@ -241,7 +268,7 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** Returns the position of the frame's body. */
+  /** Begins a frame, and returns the offset of its body. */
   #begin(type: FrameType): number {
     const at = this.#writer.claim(FRAME_HEADER_BYTES)
     this.#writer.buffer[at] = type
@@ -267,9 +294,9 @@ export function heartbeat(epoch: number, last: number, stamp: Stamp, progress: P
 
 /** What a replica reports about the slots that it follows. */
 export interface ReplicaStatus {
-  /** Slots that are in sync under a term of the primary. */
+  /** The slots of this primary that the replica has in sync. */
   readonly complete: SlotSet
-  /** Slots that have another owner, as far as the replica knows. */
+  /** The streamed slots that have another owner, as far as the replica knows. */
   readonly otherPrimary: SlotSet
 }
 
@@ -277,25 +304,25 @@ export interface StreamAck {
   readonly epoch: number
   readonly sequence: number
   /**
-   * Time of sending in ms by the replica's own clock. The primary returns the latest value with its
-   * next message, which tells the replica how current its copies are. 0: not set.
+   * When the replica sent this acknowledgement, in its own monotonic ms, or 0. The primary echoes
+   * the latest value in its next message, which tells the replica how current its copies are.
    */
   readonly sentMs: number
-  /** `null` if nothing has changed since the last one. */
+  /** The state of the replica's copies. `null` if it is unchanged since the last report. */
   readonly status: ReplicaStatus | null
-  /** Slots with acknowledged writes that the replica has not stored, or has given up. */
+  /** The slots with writes that the replica has read, but has not stored or has discarded again. */
   readonly refused?: SlotSet | null | undefined
-  /** Slots of which the replica takes no snapshot now. */
+  /** The slots whose snapshots the replica declines for now. */
   readonly declined?: SlotSet | null | undefined
-  /** The replica wants to learn of all changes of keys. */
+  /** Whether the replica wants reports of all key changes. */
   readonly observes?: boolean
-  /** The replica wants to know at once how current its copies are. */
+  /** Whether the replica wants a heartbeat at once, to learn how current its copies are. */
   readonly wantsHeartbeat?: boolean
-  /** After the acknowledged writes. */
+  /** The replica's memory after it has applied the acknowledged messages. */
   readonly memory: MemoryReport
-  /** The replica asks the primary to evict this much from its slots. */
+  /** The number of bytes that the replica asks the primary to evict from the streamed slots. */
   readonly evictBytes?: number
-  /** Keys that were read at the replica, each after its length in two bytes. */
+  /** The keys that clients have read at the replica, each after its length in two bytes. */
   readonly reads?: Buffer
 }
 

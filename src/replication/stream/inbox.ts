@@ -2,9 +2,9 @@
  * Stream inbox: limits the time for which a member applies replication streams in one turn.
  *
  * A replica that is behind reads megabytes at once, and applying them takes hundreds of ms. So
- * messages wait here once the turn has had its share, and the streams take turns. A waiting message
- * is not acknowledged, so the window of its sender limits the queue. It is applied even if its link
- * has closed, because its primary may have crashed.
+ * messages wait here once the time budget of the turn is spent, and the streams are served round
+ * robin. A waiting message is not acknowledged, so the window of its sender limits the queue
+ * (backpressure). It is applied even if its link has closed, because its primary may have crashed.
  *
  * Primaries do not wait for their replicas. A member that is always busy therefore gives the
  * streams a multiple of the time that its other work takes.
@@ -16,16 +16,19 @@ import { STREAM_SHARE, STREAM_TURN_MS } from '../options.ts'
 
 export class StreamInbox {
   readonly #clock: Clock
-  /** The messages that wait, by stream. The first stream is next. */
+  /** The waiting messages of each stream. The first stream in the map is served next. */
   readonly #waiting = new Map<PeerLinkEvents, Buffer[]>()
-  /** A buffer that has waited would only be freed by a collection of the whole heap. */
+  /**
+   * Waiting messages are copied to pooled memory, because only a full garbage collection would free
+   * a buffer that has waited.
+   */
   readonly #memory = new MessagePool()
   readonly #endTurnSoon: () => void
-  /** Time for messages in this turn. */
+  /** The time spent on stream messages in this turn, in ms. */
   #spentMs = 0
-  /** When the last turn ended with waiting messages, in ms of the clock, or `null`. */
+  /** When the last turn ended with waiting messages, in monotonic ms, or `null`. */
   #pausedMs: number | null = null
-  /** The time for other work in that turn. */
+  /** The time that other work than the streams took in the previous turn, in ms. */
   #lastOtherMs = 0
 
   constructor(clock: Clock) {
@@ -33,7 +36,10 @@ export class StreamInbox {
     this.#endTurnSoon = coalesced(clock, 'soon', () => this.#endTurn())
   }
 
-  /** Returns handlers that pass messages to `stream` in order. It must not keep their buffers. */
+  /**
+   * Returns handlers that pass messages to `stream` in order, within the time budget. `stream` must
+   * not keep the buffers of the messages.
+   */
   before(stream: PeerLinkEvents): PeerLinkEvents {
     return { message: (message) => this.#received(stream, message), closed: (reason) => stream.closed(reason) }
   }
@@ -60,7 +66,8 @@ export class StreamInbox {
 
   #endTurn(): void {
     const otherMs = this.#pausedMs === null ? 0 : this.#clock.now() - this.#pausedMs
-    // A single long turn is not made longer.
+    // The budget follows the shorter of the last two turns, so that a single long turn is not made
+    // longer still.
     const shareMs = Math.max(STREAM_TURN_MS, STREAM_SHARE * Math.min(otherMs, this.#lastOtherMs))
     this.#lastOtherMs = otherMs
     for (const [stream, messages] of this.#waiting) {

@@ -1,8 +1,8 @@
 /**
  * Replication receiver: the stream from one process of a primary to this member.
  *
- * Frames are applied in order. An acknowledgement that nobody waits for covers the messages of
- * `ACK_DELAY_MS`.
+ * Frames are applied in order. Unless the primary waits for it, an acknowledgement is delayed by up
+ * to `ACK_DELAY_MS`, and covers all messages until then.
  *
  * The receiver knows which slots the stream covers, its position (a stamp of the primary below
  * which nothing is missing) and when it last received anything. `ReceiverEvents` decides what the
@@ -44,20 +44,25 @@ import {
 import type { MemoryReport } from './replica-memory.ts'
 
 export interface ReceiverEvents {
-  /** Entries with these keys follow, in this order. */
+  /** Looks up the keys of the next entry frames together, before `entry` is called for each. */
   lookUpBatch(batch: RequestBatch): void
   /** Applies entry `i` of the batch. Returns its slot if the entry was not stored, else -1. */
   entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number
-  /** Applies a change to the value of an entry. Returns the same as `entry`. */
+  /**
+   * Applies a delta to the value of an entry. Returns its slot if the entry was not stored, else
+   * -1.
+   */
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   /** Calls `apply`, which applies the frames of an atomic unit. */
   unit(apply: () => void): void
   dropped(receiver: ReplicationReceiver, entry: Entry, isConflict: boolean): void
-  /** A part of the snapshot of a slot begins. Returns false if its entries are not wanted. */
+  /**
+   * Called before each part of a slot's snapshot. Returns false to skip the entries of the part.
+   */
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean
-  /** Returns false if the further entries are not wanted. */
+  /** Stores an entry of a snapshot. Returns false to skip the rest of the part. */
   snapshotEntry(entry: Entry, slot: number, accessMark: number): boolean
-  /** The key `buffer[start, end)` was read at another copy. */
+  /** Called when the primary reports a read of the key `buffer[start, end)`. */
   accessed(buffer: Buffer, start: number, end: number, accessMark: number): void
   follow(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void
   unfollow(receiver: ReplicationReceiver, slots: SlotSet): void
@@ -65,17 +70,23 @@ export interface ReceiverEvents {
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   invalidated(rule: InvalidationRule): void
-  /** See `Store.keepIndexes`. */
+  /** Keeps the search indexes that the primary's store uses. See `Store.keepIndexes`. */
   keepIndexes(indexes: number): void
-  /** The stream has lost frames, so the slots that it covered are incomplete. */
+  /** Called when the stream has lost frames, so that its copies are no longer in sync. */
   gap(receiver: ReplicationReceiver): void
-  /** The caller keeps the sets. */
+  /**
+   * Returns the state of the copies for the next acknowledgement, in new sets that the caller may
+   * keep.
+   */
   statusFor(receiver: ReplicationReceiver): ReplicaStatus
-  /** Whether this member wants to learn of all changes of keys. */
+  /** Whether this member wants reports of all key changes. */
   readonly observes: boolean
-  /** Each acknowledgement reports the free memory of the store. */
+  /** The free memory of the store, which each acknowledgement reports. */
   readonly memory: MemoryReport
-  /** The key `buffer[start, end)` of the primary has changed. See `ChangeStream.received`. */
+  /**
+   * Called when the primary reports a change of the key `buffer[start, end)`. See
+   * `ChangeStream.received`.
+   */
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void
 }
 
@@ -87,48 +98,53 @@ export class ReplicationReceiver {
   readonly #events: ReceiverEvents
   readonly #entry = new Entry()
   readonly #delta = new Delta()
-  /** The keys of the next entries. */
+  /** The keys of consecutive entry frames, which are looked up together. */
   readonly #batch = new RequestBatch()
-  /** The body of the present frame. */
+  /** A reusable reader for the body of the current frame. */
   readonly #body = new ByteReader(NO_BYTES)
   #link: PeerLink | null = null
   #epoch = 0
   #applied = 0
-  /** The copies covered by this stream have every entry with a lower stamp. */
+  /** The copies that this stream updates have every write of the primary with a lower stamp. */
   position: Stamp = ZERO_STAMP
-  /** The position after the present message. */
+  /** The stamp of the message that is being applied. It becomes `position` afterwards. */
   messageStamp: Stamp = ZERO_STAMP
   lastHeardMs: number
   /**
-   * Slots with refused writes: those not reported yet, and all since the connection was opened. The
-   * latter are reported again after a reconnect.
+   * The slots with writes that this member could not store: those not reported yet, and all so far.
+   * The latter are reported again after a reconnect, because an acknowledgement may have been lost.
    */
   #refused: SlotSet | null = null
   #refusedOnLink: SlotSet | null = null
-  /** For the next acknowledgement. See `StreamAck`. */
+  /**
+   * The declined snapshots, requested evictions and served reads that the next acknowledgement
+   * reports.
+   */
   #declined: SlotSet | null = null
   #evictBytes = 0
   readonly #reads = new ByteWriter(256)
-  /** The copies have everything that the primary had written at this time, in ms of the clock. */
+  /** The copies have everything that the primary had written at this time, in monotonic ms. */
   upToDateAtMs = Number.NEGATIVE_INFINITY
   /**
-   * This member has all changes that the primary had made at this time, in ms of the clock.
-   * `-Infinity` while the primary does not report them.
+   * This member has received all key changes that the primary made before this time, in monotonic
+   * ms. `-Infinity` while the primary does not report changes.
    */
   changesUntilMs = Number.NEGATIVE_INFINITY
-  /** The progress that the present message reports. */
+  /** The progress frame of the current message. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
   #isStatusDoubted = false
   /** The last status that was sent, and the position of the stream at that time. */
   #reported: { readonly status: ReplicaStatus; readonly epoch: number; readonly sequence: number } | null = null
-  /** In ms of the clock: the last acknowledgement, and the last request for a heartbeat. */
+  /**
+   * When this member last sent an acknowledgement, and last asked for a heartbeat, in monotonic ms.
+   */
   #ackedMs = Number.NEGATIVE_INFINITY
   #refreshedMs = Number.NEGATIVE_INFINITY
-  /** Ends `holdAcknowledgements`. */
+  /** The timer that ends `holdAcknowledgements`. No acknowledgement is sent while it is set. */
   #hold: Timer | null = null
   #wantsHeartbeat = false
-  /** The last message that was acknowledged. */
+  /** The sequence number of the last acknowledged message. */
   #acked = 0
   readonly #ackSoon: () => void
   readonly #ackLater: () => void
@@ -159,7 +175,7 @@ export class ReplicationReceiver {
     if (this.#link === link) this.#link = null
   }
 
-  /** The set of in-sync copies has changed. The next acknowledgement reports it. */
+  /** Soon sends an acknowledgement that reports which copies are in sync. */
   statusChanged(): void {
     this.#statusDue = true
     this.#ackSoon()
@@ -183,7 +199,7 @@ export class ReplicationReceiver {
     })
   }
 
-  /** Asks the primary for a heartbeat, which moves `upToDateAtMs` to now. */
+  /** Asks the primary for a heartbeat, which advances `upToDateAtMs` to the time of the request. */
   refresh(): void {
     const nowMs = this.#clock.cachedNow()
     if (nowMs - this.#refreshedMs < REFRESH_MS) return
@@ -216,7 +232,8 @@ export class ReplicationReceiver {
       try {
         this.#frames(reader, false)
       } catch (error) {
-        // Some frames are missing, and a new request would bring the same bytes.
+        // The rest of the message was not applied, and sending it again would bring the same
+        // invalid bytes. So it counts as a gap in the stream.
         this.#events.gap(this)
         throw error
       }
@@ -229,7 +246,10 @@ export class ReplicationReceiver {
     else this.#ackLater()
   }
 
-  /** The next acknowledgement reports that a write of the slot is missing here. -1: none is. */
+  /**
+   * Reports in the next acknowledgement that a write to the slot was not stored. Does nothing for
+   * slot -1.
+   */
   refuse(slot: number): void {
     if (slot < 0) return
     this.#refused ??= new SlotSet()
@@ -238,7 +258,7 @@ export class ReplicationReceiver {
     this.#refusedOnLink.add(slot)
   }
 
-  /** Reports that this member takes no snapshot of these slots now. */
+  /** Tells the primary that this member declines the snapshots of these slots for now. */
   decline(slots: SlotSet): void {
     this.#declined = slots.copy().addAll(this.#declined ?? slots)
     this.#ackSoon()
@@ -250,7 +270,10 @@ export class ReplicationReceiver {
     this.#ackSoon()
   }
 
-  /** Reports that this member has served a read of the entry. Dropped without a connection. */
+  /**
+   * Tells the primary that this member has served a read of the entry. Without a connection, the
+   * report is dropped.
+   */
   reportRead({ key, keyStart, keyEnd }: Entry): void {
     if (this.#link === null) return
     this.#reads.u16(keyEnd - keyStart).raw(key, keyStart, keyEnd)
@@ -267,12 +290,13 @@ export class ReplicationReceiver {
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
 
-  /** Settles the doubt of `statusMayHaveChanged`. */
+  /** After `statusMayHaveChanged`, checks whether the status differs from the last reported one. */
   #hasNewStatus(): boolean {
     if (!this.#isStatusDoubted) return false
     this.#isStatusDoubted = false
     const reported = this.#reported
-    // The primary ignores a report about a slot until the frames about that slot were read.
+    // After any new message the status is sent again, because the primary ignores a report that is
+    // older than its last frame about a slot.
     if (reported?.epoch !== this.#epoch || reported.sequence !== this.#applied) return true
     const { complete, otherPrimary } = this.#events.statusFor(this)
     return !complete.equals(reported.status.complete) || !otherPrimary.equals(reported.status.otherPrimary)
@@ -332,7 +356,7 @@ export class ReplicationReceiver {
   #frame(type: number, body: ByteReader): void {
     switch (type) {
       case FrameType.Entry:
-        // A complete entry would have been part of the batch.
+        // `readAhead` takes every complete entry frame, so this one is truncated.
         throw new MalformedError('an entry that ends too early')
       case FrameType.Delta: {
         const entry = decodeEntry(body, this.#entry)
@@ -387,7 +411,7 @@ export class ReplicationReceiver {
         this.#events.invalidated(decodeRule(body))
         break
       default:
-        // A frame of a later version. Its length allows to skip it.
+        // An unknown frame comes from a later version, and is skipped by its length.
         break
     }
   }
@@ -406,7 +430,10 @@ export class ReplicationReceiver {
   }
 }
 
-/** Reads the keys of the next complete entries, and the ends of their frames. */
+/**
+ * Fills `batch` with the key positions and frame ends of the next complete entry frames. Returns
+ * their number.
+ */
 function readAhead({ buffer, at, remaining }: ByteReader, batch: RequestBatch): number {
   const end = at + remaining
   let i = 0

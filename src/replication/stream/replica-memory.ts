@@ -5,24 +5,27 @@
  * window of TCP. The primary subtracts what the later messages will add, and adds what they free.
  */
 
-/** The numbers of bytes may be negative. */
+/** A replica's report of its memory. The numbers of bytes are negative if it is over a limit. */
 export interface MemoryReport {
-  /** Can be added without an eviction. */
+  /** The bytes that can be added without an eviction. */
   readonly freeBytes: number
-  /** Can be added if all evictable entries are evicted. See `Store.roomBytes`. */
+  /** The bytes that can be added if all evictable entries are evicted. See `Store.roomBytes`. */
   readonly roomBytes: number
-  /** Snapshots may add this much. */
+  /** The bytes that snapshots may add. */
   readonly snapshotBytes: number
-  /** See `Store.isOverLimit`. */
+  /** Whether the replica's store exceeds its memory limit. See `Store.isOverLimit`. */
   readonly isOverLimit: boolean
-  /** When the previous access epoch began, in ms since 1970. */
+  /**
+   * When the previous access epoch of the replica's store began, in physical ms since 1970. The
+   * primary keeps its own epochs in step, so that both rank entries alike.
+   */
   readonly previousEpochMs: number
 }
 
-/** The sums of all changes up to a position of the stream, in bytes. */
+/** The net memory that all frames up to a position of the stream add to the replica, in bytes. */
 export interface Growth {
   readonly bytes: number
-  /** The part that may not be evicted. */
+  /** The part of `bytes` in entries that may not be evicted. */
   readonly protectedBytes: number
 }
 
@@ -56,12 +59,15 @@ export class ReplicaMemory {
     return this.#report.isOverLimit
   }
 
-  /** The growth by all frames so far. */
+  /** The net memory that all frames so far add to the replica. */
   get growth(): Growth {
     return { bytes: this.#bytes, protectedBytes: this.#protectedBytes }
   }
 
-  /** The next frame adds `bytes` to the replica. Negative for a removal. */
+  /**
+   * Records that the next frame adds `bytes` to the replica's memory. `bytes` is negative for a
+   * removal.
+   */
   add(bytes: number, isProtected: boolean = false): void {
     this.#bytes += bytes
     if (isProtected) this.#protectedBytes += bytes
@@ -71,7 +77,10 @@ export class ReplicaMemory {
     this.#report = report
   }
 
-  /** The reports include the frames up to this growth. */
+  /**
+   * Records that the replica has acknowledged the frames up to `growth`, so that its reports
+   * include them.
+   */
   acknowledged(growth: Growth): void {
     this.#acknowledged = growth
   }

@@ -46,7 +46,7 @@ export const ReplicaState = {
   NotReplicated: 0,
   /** The replica receives every write but may lack earlier entries. */
   Streaming: 1,
-  /** The digests of both copies are being compared. */
+  /** The primary has sent its digest, and waits for the replica's verdict. */
   Comparing: 2,
   SendingSnapshot: 3,
   /** The snapshot was sent. The replica has not reported yet that it is in sync. */
@@ -69,22 +69,26 @@ const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
   [ReplicaState.InSync]: [ReplicaState.Streaming],
 }
 
-/** The span of a replica that is in sync: it has all writes, however old. */
+/** The result of `spanMs` for a replica that is in sync, which has all writes, however old. */
 export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
 
 /**
- * Why a wait ended. `held`: the replica has the write. `gone`: the replica or this member has
- * stopped. `void`: the stream began again, or the replica lacks the write or has another owner.
+ * How a wait for an acknowledgement ended. `held`: the replica has the write. `gone`: the replica
+ * or this member has stopped. `void`: the stream has started over, or the replica lacks the write
+ * or follows another primary.
  */
 type Arrival = 'held' | 'gone' | 'void'
 
 /** The `slot` of a waiter that no change of a slot's owner can end. */
 const ALL_SLOTS = -1
 
-/** Waits until the replica has applied everything up to a message. */
+/** A caller that waits until the replica has acknowledged the message `sequence`. */
 interface AckWaiter {
   readonly sequence: number
-  /** The slot of the write. -1 for all slots, and for a slot that was transferred since. */
+  /**
+   * The slot of the write. `ALL_SLOTS` if the wait is for no single slot, or the slot was
+   * transferred since.
+   */
   slot: number
   readonly done: (arrival: Arrival) => void
 }
@@ -92,7 +96,7 @@ interface AckWaiter {
 interface Waiting {
   readonly sequence: number
   readonly message: Buffer
-  /** When its first frame was written, in ms of the clock. */
+  /** When the first frame of the message was written, in monotonic ms. */
   readonly sinceMs: number
   readonly growth: Growth
 }
@@ -103,54 +107,66 @@ export interface SenderEvents {
    * can tell old streams from new ones.
    */
   nextEpoch(): number
-  /** Everything streamed so far is void. The replica follows no slot. */
+  /**
+   * Called when the stream has dropped its backlog and starts over. The replica then follows no
+   * slot.
+   */
   reset(sender: ReplicationSender): void
-  /** The replica follows another owner of these slots. */
+  /** Called when the replica reports that it follows another primary for some slots. */
   followsOtherPrimary(sender: ReplicationSender): void
-  /** The member has begun or ceased to observe this one. */
+  /** Called when the replica's member begins or ceases to observe this member's key changes. */
   observerChanged(sender: ReplicationSender): void
-  /** The replica is short of memory. */
+  /** Called when the replica is short of memory, and asks this primary to evict `bytes`. */
   evictionRequested(sender: ReplicationSender, bytes: number): void
-  /** See `MemoryReport.previousEpochMs`. */
+  /**
+   * Called with the start of the replica's previous access epoch. See
+   * `MemoryReport.previousEpochMs`.
+   */
   epochReported(previousMs: number): void
-  /** The replica has served a read of the key `buffer[start, end)`. */
+  /** Called when the replica reports that it has served a read of the key `buffer[start, end)`. */
   read(buffer: Buffer, start: number, end: number): void
-  /** See `Store.usedIndexes`. */
+  /** The search indexes that this member's store uses. See `Store.usedIndexes`. */
   usedIndexes(): number
 }
 
 export class ReplicationSender {
   readonly peer: PeerIdentity
-  /** By slot: a `ReplicaState`. */
+  /** The `ReplicaState` of each slot. */
   readonly #states = new Uint8Array(SLOT_COUNT)
-  /** By slot: when the present state began, in ms of the clock. */
+  /** By slot: when its current `ReplicaState` began, in monotonic ms. */
   readonly sinceMs = new SlotNumbers()
-  /** By slot: since when the replica has been sent every write, in ms of the clock. */
+  /** By slot: since when the replica has been sent every write, in monotonic ms. */
   readonly #followedMs = new SlotNumbers()
   /**
-   * By slot: the message with the last frame about its state. Reports of the replica count after it
-   * has acknowledged that message.
+   * By slot: the sequence number of the message with the last frame that changed its state. The
+   * replica's reports about the slot count only once it has acknowledged that message.
    */
   readonly #stateFrameSequence = new SlotNumbers()
   readonly #clock: Clock
   readonly #hybrid: HybridClock
   readonly #unit: AtomicUnit
-  /** The frame of the open unit. `too large`: its writes exceed the backlog, and are discarded. */
+  /**
+   * Whether the frame of an atomic unit is being written. `too large` means that its writes exceed
+   * the backlog limit, and are discarded.
+   */
   #unitFrame: 'none' | 'open' | 'too large' = 'none'
   readonly #events: SenderEvents
-  /** When the stream began, in ms of the clock. */
+  /** When the stream began, in monotonic ms. */
   readonly #beganMs: number
   readonly #frames = new FrameWriter()
   readonly #pool = new MessagePool()
   readonly #waiting: Waiting[] = []
-  /** In ascending order of the sequence. */
+  /** The callers that wait for an acknowledgement, in ascending order of their sequence numbers. */
   readonly #ackWaiters = new Set<AckWaiter>()
-  /** Keys whose whole entry was sent to a copy that is not in sync, as latin1. */
+  /**
+   * The keys, as latin1, whose whole entry was sent to a copy that is not in sync. Their later
+   * writes can be deltas.
+   */
   readonly #sentWhole = new Set<string>()
-  /** Slots that this member no longer owns and that may still have waiters. */
+  /** The slots that this member no longer owns, and whose waiters have yet to be rejected. */
   #lost: SlotSet | null = null
   #link: PeerLink | null = null
-  /** The replica has reported the position to continue from on this connection. */
+  /** Whether the replica has reported on this connection where the stream must continue. */
   #resumed = false
   #epoch: number
   #nextSequence = 1
@@ -159,24 +175,32 @@ export class ReplicationSender {
   #waitingBytes = 0
   #inFlightBytes = 0
   lastAckMs = Number.NEGATIVE_INFINITY
-  /** When the replica sent its latest acknowledgement, by its own clock. Returned to it. */
+  /**
+   * When the replica sent its latest acknowledgement, by its own clock. Each message echoes this
+   * time.
+   */
   #echo = 0
-  /** The member wants to learn of all changes of keys. */
+  /** Whether the replica's member wants reports of all key changes. */
   isObserver = false
   readonly memory = new ReplicaMemory()
-  /** The member is stopping. `Replicas` sets this when it has added the replacements. */
+  /**
+   * Whether the replica's member is stopping. `Replicas` sets this when it adds the replacements.
+   */
   isLeaving = false
-  /** The replica was silent for `SILENT_MS` and has not caught up since. See `noteSilence`. */
+  /**
+   * Whether the replica was silent for `SILENT_MS` and has not caught up since. `noteSilence`
+   * updates this.
+   */
   isSilent = false
-  /** When the backlog was last dropped, in ms of the clock. */
+  /** When the backlog was last dropped, in monotonic ms. */
   #droppedMs = Number.NEGATIVE_INFINITY
-  /** Period of heartbeats unless the member observes this one, in ms. Set by `Replicas`. */
+  /** Period of heartbeats in ms, unless the replica observes key changes. `Replicas` sets it. */
   quietBeatMs: number = BEAT_MS
-  /** When the first frame of the next message was written, in ms of the clock. */
+  /** When the first frame of the next message was written, in monotonic ms. */
   #collectingSinceMs: number | null = null
-  /** When the last message was finished, in ms of the clock. */
+  /** When the last message was finished, in monotonic ms. */
   #finishedMs = Number.NEGATIVE_INFINITY
-  /** The replica has been asked to acknowledge the messages up to this one without a delay. */
+  /** The sequence number up to which the replica was asked to acknowledge without a delay. */
   #awaitedSequence = 0
   readonly #flushAtEndOfTurn: () => void
   readonly #flushLater: () => void
@@ -184,15 +208,15 @@ export class ReplicationSender {
   #closed = false
   /** The slots that the replica follows. Must not be modified. */
   readonly slots = new SlotSet()
-  /** The slots that it follows but does not have in sync. Must not be modified. */
+  /** The slots that the replica follows but does not have in sync. Must not be modified. */
   readonly incompleteSlots = new SlotSet()
-  /** Slots that it has in sync. Must not be modified. */
+  /** The slots that the replica has in sync. Must not be modified. */
   readonly inSyncSlots = new SlotSet()
   /** By slot: number of snapshots in a row that have not put the copy in sync. */
   readonly #failedSnapshots = new SlotNumbers()
-  /** The next slot to compare in the background. */
+  /** The slot at which the next anti-entropy comparison begins. */
   nextCompared = 0
-  /** When all in-sync slots had last been compared, in ms of the clock. */
+  /** When anti-entropy last completed a pass over all in-sync slots, in monotonic ms. */
   comparedMs: number
 
   constructor(peer: PeerIdentity, clock: Clock, hybrid: HybridClock, unit: AtomicUnit, events: SenderEvents) {
@@ -216,12 +240,18 @@ export class ReplicationSender {
     return this.#waitingBytes + this.#frames.bytes
   }
 
-  /** Whether large writes should wait for the replica. A silent replica is not waited for. */
+  /**
+   * Backpressure: whether writes of large values should wait for this replica. They never wait for
+   * a silent replica.
+   */
   get isCongested(): boolean {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
-  /** See `MemoryReport`. `Infinity` for a silent replica, because a substitute gets its writes. */
+  /**
+   * The bytes that the replica can store without an eviction. `Infinity` for a silent replica,
+   * because a substitute gets its writes.
+   */
   get freeBytes(): number {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.freeBytes
   }
@@ -230,26 +260,31 @@ export class ReplicationSender {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.roomBytes
   }
 
-  /** Whether the member exceeds its memory limit, and gets writes from this one. */
+  /** Whether the replica exceeds its memory limit while it receives writes from this member. */
   get isOverLimit(): boolean {
     return this.memory.isOverLimit && !this.isSilent && this.slots.size > 0
   }
 
-  /** How much longer than `BEAT_MS` an idle stream has nothing to acknowledge, in ms. */
+  /**
+   * By how many ms the heartbeat period of this stream exceeds `BEAT_MS`. An idle replica has
+   * nothing to acknowledge in that time, so it does not count as silence.
+   */
   get quietMs(): number {
     return this.isObserver ? 0 : this.quietBeatMs - BEAT_MS
   }
 
   /**
-   * The start of the replica's silence, in ms of the clock: its last acknowledgement, or later if
-   * it had nothing to acknowledge. `-Infinity` before the first one.
+   * When the replica's silence began, in monotonic ms: at its last acknowledgement, or later if it
+   * had nothing to acknowledge. `-Infinity` before its first acknowledgement.
    */
   get heardMs(): number {
     const askedMs = Math.max(this.lastAckMs, this.#waiting[0]?.sinceMs ?? Number.POSITIVE_INFINITY)
     return Math.min(this.lastAckMs + this.quietMs, askedMs)
   }
 
-  /** Time since `heardMs`, or since the replica joined. */
+  /**
+   * For how long the replica has been silent, in ms. Counts at most from the start of the stream.
+   */
   silentMs(nowMs: number): number {
     return Math.max(0, nowMs - Math.max(this.heardMs, this.#beganMs))
   }
@@ -271,7 +306,9 @@ export class ReplicationSender {
     return this.#nextSequence - 1
   }
 
-  /** `silentMs` if there is a backlog, else 0. */
+  /**
+   * For how long the replica has been silent while it has a backlog, in ms. 0 without a backlog.
+   */
   lagMs(nowMs: number): number {
     return this.backlogBytes > 0 ? this.silentMs(nowMs) : 0
   }
@@ -292,13 +329,16 @@ export class ReplicationSender {
 
   readonly #stateRangeEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
 
-  /** For runs with the same `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same `state`, `sinceMs`,
+   * `compareAtMs` and `hasReadStateFrame`.
+   */
   readonly rangeEnd: RangeEnd = (from, to) => {
     const end = this.#stateRangeEnd(from, this.sinceMs.rangeEnd(from, to))
     return this.#stateFrameSequence.rangeEnd(from, this.#failedSnapshots.rangeEnd(from, end))
   }
 
-  /** The change must be one of `NEXT_STATES`. */
+  /** Sets the state of the slot. A change that `NEXT_STATES` does not allow fails an assertion. */
   setState(slot: number, state: ReplicaState): void {
     this.#setRange(slot, slot + 1, state)
   }
@@ -321,8 +361,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Whether the replica should have the previous version of an entry that is being written. A copy
-   * that is not in sync may lack it, so it gets the whole entry the first time.
+   * Whether the replica should have the previous version of the entry, so that a delta is enough. A
+   * copy that is not in sync may lack it, so it gets the whole entry the first time.
    */
   hasPrevious({ key, keyStart, keyEnd }: Entry, slot: number): boolean {
     if (this.#states[slot] === ReplicaState.InSync) return true
@@ -338,28 +378,31 @@ export class ReplicationSender {
     return this.#states[slot] === ReplicaState.NotReplicated ? 0 : nowMs - this.#followedMs.get(slot)
   }
 
-  /** `setState` for many slots. */
+  /** Sets the state of all these slots, like `setState`. */
   setStates(slots: SlotSet, state: ReplicaState): void {
     forEachRange(slots, this.#stateRangeEnd, (from, to) => this.#setRange(from, to, state))
   }
 
-  /** The replica has declined a snapshot, or is not in sync after it. */
+  /**
+   * Called when the replica has declined a snapshot, or is not in sync after it. The next attempt
+   * follows with exponential backoff.
+   */
   snapshotFailed(slot: number): void {
     const failed = this.#failedSnapshots.get(slot)
     this.setState(slot, ReplicaState.Streaming)
     if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.fill(failed + 1, slot, slot + 1)
   }
 
-  /** When a slot in state `ReplicaState.Streaming` is to be compared, in ms of the clock. */
+  /** When a slot in state `ReplicaState.Streaming` is to be compared, in monotonic ms. */
   compareAtMs(slot: number): number {
     const failed = this.#failedSnapshots.get(slot)
     return this.sinceMs.get(slot) + (failed === 0 ? SETTLE_MS : SNAPSHOT_RETRY_MS * 2 ** (failed - 1))
   }
 
   /**
-   * This member no longer owns the slot. Writes that were not transferred are not acknowledged to
-   * anybody, even if the replica has them. O(1): the waiters end before the next acknowledgement
-   * counts.
+   * Stops streaming a slot that this member no longer owns. Writes that wait for an acknowledgement
+   * then fail, even if the replica has them, unless the slot was transferred (`keepWaiters`). O(1),
+   * because their waiters are rejected later, before the next acknowledgement counts.
    */
   stopReplicating(slot: number): void {
     this.setState(slot, ReplicaState.NotReplicated)
@@ -368,7 +411,10 @@ export class ReplicationSender {
     this.#lost.add(slot)
   }
 
-  /** The next frame is about the state of these slots. */
+  /**
+   * Records that the next message changes the state of these slots, so that older reports of the
+   * replica about them are ignored.
+   */
   noteStateFrame(slots: SlotSet): void {
     forEachRange(slots, this.#stateRangeEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
   }
@@ -379,8 +425,8 @@ export class ReplicationSender {
   }
 
   /**
-   * The replica reports that the slot is in sync, and has acknowledged everything older than one
-   * second.
+   * Whether the replica has the slot in sync, and has acknowledged everything older than
+   * `IN_SYNC_MS`.
    */
   inSync(slot: number, nowMs: number): boolean {
     return this.#states[slot] === ReplicaState.InSync && this.isInTime(nowMs)
@@ -422,8 +468,8 @@ export class ReplicationSender {
   }
 
   /**
-   * The slots are being transferred in this stream. Earlier writes arrive first, so their waiters
-   * stay valid.
+   * Keeps the waiters of slots that are being transferred. Their writes reach the replica before
+   * the transfer record, so their acknowledgements stay valid.
    */
   keepWaiters(slots: SlotSet): void {
     for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = ALL_SLOTS
@@ -453,23 +499,28 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
-  /** Reports a read of an entry, with its new access mark. */
+  /**
+   * Tells the replica of a read, with the entry's new access mark, so that it knows the hot keys.
+   */
   writeAccess(entry: Entry, accessMark: number): void {
     if (this.#closed) return
     this.#frames.access(entry, accessMark)
     this.#flushSoon()
   }
 
-  /** Reports a change to an observing member. `null`: any key may have changed. */
+  /**
+   * Reports a key change to an observing member. A `null` entry means that any key may have
+   * changed.
+   */
   writeChange(entry: Entry | null, event: number): void {
     if (this.#closed) return
     this.#frames.change(entry, event)
     this.#flushSoon()
-    // A blocked client may wait for it.
+    // The change is not delayed further, because a blocked client may wait for it.
     this.#flushAtEndOfTurn()
   }
 
-  /** Sends the next message now, unless it has a part of a unit. */
+  /** Sends the next message now, unless it would end within an atomic unit. */
   flush(): void {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
   }
@@ -499,7 +550,7 @@ export class ReplicationSender {
   #finish(): void {
     if (this.#unitFrame !== 'none') return
     const sequence = this.#nextSequence++
-    // A stamp of its own separates what the replica has received from later writes.
+    // Each message gets a new stamp, which is above all writes in it and below all later ones.
     const stamp = this.#hybrid.next()
     const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#pool)
     this.#finishedMs = this.#clock.now()
@@ -511,7 +562,7 @@ export class ReplicationSender {
     else this.#pump()
   }
 
-  /** For the latest message, or for a heartbeat after it. */
+  /** Builds the progress report that ends the next message or heartbeat. */
   #progress(): Progress {
     const isAwaited = this.#ackWaiters.size > 0
     if (isAwaited) this.#awaitedSequence = this.lastSequence
@@ -519,18 +570,18 @@ export class ReplicationSender {
   }
 
   /**
-   * Tells the replica that this member is alive, and its time. Pending frames go first, because the
-   * stamp covers them.
+   * Sends a heartbeat with a stamp, which advances the position of the replica's copies. Pending
+   * frames are sent first, because the stamp covers them.
    */
   sendHeartbeat(): void {
     const sentBefore = this.#sentSequence
     this.flush()
     const last = this.#nextSequence - 1
-    // The last message says as much as a heartbeat.
+    // If the flush has just sent the latest message, that message serves as the heartbeat.
     if (this.#sentSequence > sentBefore && this.#sentSequence === last) return
     if (!this.isOpen) return
-    // Without any writes, no new stamp is needed. A member whose clock is not settled cannot create
-    // stamps.
+    // A stream without messages needs no new stamp. This matters for a new member, which may not
+    // create stamps until its clock has settled.
     const stamp = last === 0 ? this.#hybrid.current() : this.#hybrid.next()
     this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#progress()))
   }
@@ -562,7 +613,8 @@ export class ReplicationSender {
       this.#inFlightBytes = 0
     }
     this.#rejectLost()
-    // Before waiters end: a replica that follows another owner acknowledges nothing.
+    // The status is handled before waiters are released, because the acknowledgement of a replica
+    // that follows another primary confirms no write.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
     for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
     for (const slot of ack.declined ?? [])
@@ -579,7 +631,7 @@ export class ReplicationSender {
     if (ack.observes !== this.isObserver) {
       this.isObserver = ack.observes === true
       this.#events.observerChanged(this)
-      // The member waits for the confirmation.
+      // A new observer waits for the heartbeat that confirms that changes are now reported.
       this.sendHeartbeat()
     } else if (ack.wantsHeartbeat) this.sendHeartbeat()
   }
@@ -626,7 +678,7 @@ export class ReplicationSender {
   }
 
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
-    // Most slots have not changed, so only the others are examined.
+    // Only the slots whose reported state differs from the known one are examined.
     const followsOther = this.#reported(otherPrimary.copy().retainAll(this.slots), sequence)
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
     const lost = this.#reported(this.inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
@@ -638,7 +690,10 @@ export class ReplicationSender {
     this.#events.followsOtherPrimary(this)
   }
 
-  /** The slots whose state frame the replica had read when it sent this report. */
+  /**
+   * Selects the slots for which a report is current: the replica had read their last state frame
+   * when it acknowledged `sequence`.
+   */
   #reported(slots: SlotSet, sequence: number): SlotSet {
     return filterRanges(slots, this.rangeEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
   }
@@ -655,7 +710,10 @@ export class ReplicationSender {
     }
   }
 
-  /** Sends a large message now, and the first one after a pause at the end of the turn. */
+  /**
+   * Schedules the pending frames for sending: at once from `FLUSH_BYTES` on, at the end of the turn
+   * on an idle stream, and after `COLLECT_MS` on a busy one.
+   */
   #flushSoon(): void {
     if (this.#collectingSinceMs === null) {
       this.#collectingSinceMs = this.#clock.cachedNow()

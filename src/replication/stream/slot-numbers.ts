@@ -26,7 +26,10 @@ export class SlotNumbers {
     }
   }
 
-  /** For runs with the same number. A run ends with its page. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same number. A range ends at
+   * the end of its page at the latest.
+   */
   rangeEnd(from: number, to: number): number {
     const start = from - (from % PAGE_SLOTS)
     const end = Math.min(to, start + PAGE_SLOTS)

@@ -14,15 +14,24 @@ import type { Copy } from '../core/messages.ts'
 import type { ReplicationReceiver } from './receiver.ts'
 
 export class SlotStreams {
-  /** Copies that ignore the rest of their present snapshot, or have lost entries since it began. */
+  /**
+   * The slots whose current snapshot this member ignores, because it has declined it or has lost
+   * entries since it began.
+   */
   readonly declined = new SlotSet()
   readonly #context: Pick<Context, 'discards' | 'hybrid' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
-  /** By slot: its position unless the stream of its primary updates it. */
+  /** By slot: the position of the copy while no stream of its primary updates it. */
   readonly #endedAt: Stamp[] = new Array(SLOT_COUNT).fill(ZERO_STAMP)
-  /** By slot: the entries with these ms or more have come from the stream. */
+  /**
+   * By slot: the stamp time at which its stream began to cover it. Later entries came as streamed
+   * writes.
+   */
   readonly #streamedFromStampMs = new Float64Array(SLOT_COUNT)
-  /** By slot: when it became in sync through a transfer whose new owner has not streamed yet. */
+  /**
+   * By slot: when a transfer last put the copy in sync, in monotonic ms. This counts as hearing
+   * from the new owner until its stream begins.
+   */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
   constructor(context: Pick<Context, 'discards' | 'hybrid' | 'table'>) {
@@ -32,12 +41,13 @@ export class SlotStreams {
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
     if (this.last(slot) !== stream) this.#streamedFromStampMs[slot] = stream.position.ms
     this.#streams[slot] = stream
-    // After a transfer record, the stream goes on, but not the copy.
+    // After a transfer record, the old stream goes on without updating the copy, so the copy's
+    // position stays at this message.
     this.#endedAt[slot] = stream.messageStamp
     this.#context.table.copyFollows(slot, term)
   }
 
-  /** Deletes the copy. */
+  /** Deletes the copy of the slot and its entries. */
   discard(slot: number): void {
     this.end(slot)
     this.#context.table.copyDeleted(slot)
@@ -45,8 +55,8 @@ export class SlotStreams {
   }
 
   /**
-   * Removes the entries of the copy, with `keepsStreamed` only those from before its stream began.
-   * The stream goes on.
+   * Removes the entries of the copy, which keeps following its stream. With `keepsStreamed`, the
+   * entries written since the stream began are kept.
    */
   empty(slot: number, keepsStreamed: boolean = false): void {
     const keptFromStampMs = this.#streamedFromStampMs[slot] as number
@@ -60,11 +70,12 @@ export class SlotStreams {
     this.last(slot)?.decline(SlotSet.of([slot]))
   }
 
-  /** No stream covers the slot any more. */
+  /** Detaches the slot from its stream, and fixes the position of its copy. */
   end(slot: number, position: Stamp = this.#position(slot)): void {
     this.#streams[slot] = null
     this.#endedAt[slot] = position
-    // On disk, the copy must not advance with the later entries of the stream.
+    // The change is recorded on disk, or a restart would derive the copy's position from later
+    // entries of the stream.
     this.#context.table.changedCopies.add(slot)
   }
 
@@ -81,7 +92,10 @@ export class SlotStreams {
     return this.#streams[slot] ?? null
   }
 
-  /** Whether the stream has covered the slot without a gap under `term`, and no other is known. */
+  /**
+   * Whether `stream` has updated the slot without a gap under `term`, and `term` is still the
+   * highest known.
+   */
   covers(slot: number, stream: ReplicationReceiver, term: Term): boolean {
     const { table } = this.#context
     return this.last(slot) === stream && sameTerm(table.copyTerm(slot), term) && sameTerm(table.term(slot), term)
@@ -94,19 +108,25 @@ export class SlotStreams {
     return stream !== null && stream.peer.name === term?.name && this.covers(slot, stream, term) ? stream : null
   }
 
-  /** For runs with the same term, role, copy, stream and time of transfer. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same term, role, copy, stream
+   * and time of transfer.
+   */
   rangeEnd(from: number, to: number): number {
     const { table } = this.#context
     const end = table.roleRangeEnd(from, table.copyRangeEnd(from, table.termRangeEnd(from, to)))
     return sameNumberUntil(this.#transferredMs, from, sameUntil(this.#streams, from, end))
   }
 
-  /** A transfer has put these copies in sync. Their new owner has some time to begin its stream. */
+  /**
+   * Records that a transfer has put these copies in sync. Their new owner does not count as silent
+   * before `PRIMARY_SILENCE_MS` has passed.
+   */
   transferred(slots: Iterable<number>, nowMs: number): void {
     for (const slot of slots) this.#transferredMs[slot] = nowMs
   }
 
-  /** When the owner was last heard, or the slot was transferred to it, in ms of the clock. */
+  /** When the owner was last heard, or the slot was transferred to it, in monotonic ms. */
   lastHeardMs(slot: number): number {
     return this.of(slot)?.lastHeardMs ?? (this.#transferredMs[slot] as number)
   }
