@@ -2,8 +2,9 @@
  * Contiguous slots: divides the slots into ranges, one for each point on the hash ring.
  *
  * `hashring` supplies the points of each name (ketama: MD5, four points per digest). Each point
- * becomes a slot. Its name comes first for this slot and for those before it, down to the previous
- * point. The names of the next points follow in preference order, which ring.ts collects.
+ * becomes a slot. The name that owns the point is the preferred primary of this slot and of those
+ * before it, down to the previous point. The names of the next points follow in preference order,
+ * which ring.ts collects.
  *
  * Hashed points give uneven shares. So the fullest name loses its last point, again and again,
  * until no name exceeds `MAX_SHARE`. A change of names therefore moves few slots between the
@@ -13,29 +14,38 @@ import HashRing from 'hashring'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { DIGESTS_PER_NAME, MAX_SHARE } from './options.ts'
 
-/** The points of one name, from 0 to 2^32 - 1. */
+/** The positions of one member name on the hash ring, from 0 to 2^32 - 1. */
 export type Hashes = readonly number[]
 
 export interface Ranges {
-  /** By point, clockwise: an index into the names. */
+  /** For each point on the ring, clockwise: the index of the name that owns it. */
   readonly nameOf: Uint16Array
-  /** By slot: the first point at or after it. */
+  /** For each slot: the index of the first point on the ring at or after it. */
   readonly pointOf: Uint32Array
 }
 
-/** A point is sorted as one number: its hash times this factor, plus the index of its name. */
+/**
+ * A ring point is packed into one number for sorting: its hash times this factor, plus the index of
+ * its name.
+ */
 const NAME_FACTOR = 2 ** 16
 const MAX_CACHED_NAMES = 4096
 const hashesByName = new Map<string, Hashes>()
 
-/** Takes the hashes of each name. Names must be sorted and not empty. O(n log n) for n names. */
+/**
+ * Divides the slots into ranges, given the ring points of each name. There must be at least one
+ * name, and the names must be sorted. O(n log n) for n names.
+ */
 export function contiguousRanges(hashes: readonly Hashes[]): Ranges {
   const points = new Points(hashes)
   points.balance()
   return points.ranges()
 }
 
-/** The hashes of a name do not depend on the other names. */
+/**
+ * Returns the ring points of a name. They are cached, because they do not depend on the other
+ * names.
+ */
 export function hashesOf(name: string): Hashes {
   let hashes = hashesByName.get(name)
   if (hashes === undefined) {
@@ -49,20 +59,27 @@ export function hashesOf(name: string): Hashes {
   return hashes
 }
 
-/** The points as a circular list, and the slots of each name. A removal recounts its neighbours. */
+/**
+ * The ring points as a circular list, and the number of slots of each name. Removing a point
+ * recounts only its neighbours.
+ */
 class Points {
-  // By point.
+  // For each point: the index of its name, its slot, and its two neighbours on the ring.
   readonly #name: Uint16Array
   readonly #slot: Uint16Array
   readonly #next: Uint32Array
   readonly #previous: Uint32Array
-  /** The length of the range, and its second name, as they were last counted. */
+  /**
+   * For each point, as last counted: the number of slots in its range, and the name that comes
+   * second in their preference order.
+   */
   readonly #length: Uint16Array
   readonly #second: Uint16Array
-  // By name.
-  /** The remaining points in ascending order. */
+  /** For each name: its remaining points in ascending order. */
   readonly #pointsOf: number[][]
-  /** The number of slots for which the name comes first, and second. */
+  /**
+   * For each name: the number of slots for which it comes first, and second, in preference order.
+   */
   readonly #asFirst: Int32Array
   readonly #asSecond: Int32Array
 
@@ -108,7 +125,7 @@ class Points {
 
   ranges(): Ranges {
     const nameOf = new Uint16Array(this.#pointsOf.reduce((sum, { length }) => sum + length, 0))
-    // The slots after the last point belong to the first one.
+    // The slots after the last point wrap around to point 0, so they keep the initial value.
     const pointOf = new Uint32Array(SLOT_COUNT)
     let point = Math.min(...this.#pointsOf.map(([first]) => first as number))
     let slot = 0
@@ -120,8 +137,8 @@ class Points {
   }
 
   /**
-   * The number of slots for which the name comes first, or half the number of those for which it is
-   * one of the first two, whichever is larger.
+   * The load of a name: the number of slots for which it comes first, or half the number for which
+   * it is one of the first two, whichever is larger.
    */
   #load(name: number): number {
     const first = this.#asFirst[name] as number
@@ -135,7 +152,8 @@ class Points {
     this.#next[previous] = next
     this.#previous[next] = previous
     this.#recount(next)
-    // Neighbours with the same name have the same second name.
+    // Consecutive points of one name share their second name, so all of them before the removed
+    // point are recounted.
     for (let other = previous; this.#name[other] === this.#name[previous]; other = this.#previous[other] as number)
       this.#recount(other)
   }

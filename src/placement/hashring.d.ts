@@ -13,7 +13,7 @@ declare module 'hashring' {
     range(key: string, size: number): string[]
     /** The points of each server in ascending order, from 0 to 2^32 - 1. */
     points(): Record<string, number[]>
-    /** The first server. */
+    /** The first server clockwise from the key. */
     get(key: string): string
   }
 }

@@ -2,21 +2,22 @@
 
 /**
  * How long an absent member stays on the ring, in ms. Its slots have one copy less in this time,
- * and a second crash may lose entries. A pod of a rolling update is back after about 15 s. Higher:
+ * and a second crash may lose entries. A pod in a rolling update is back after about 15 s. Higher:
  * longer with one copy less. Lower: rolling updates copy everything twice.
  */
 export const REJOIN_GRACE_MS = 20_000
 
 /**
- * Digests of a member on the hash ring, with four points each. A member has at most one range of
- * slots for each point. Higher: more even shares, and longer replies to `CLUSTER SLOTS`. All
- * members must use the same number, so a change needs a new feature level.
+ * Number of MD5 digests that place a member on the hash ring, with four points each. A member has
+ * at most one range of slots for each point. Higher: more even shares, and longer replies to
+ * `CLUSTER SLOTS`. All members must use the same number, so a change needs a new feature level.
  */
 export const DIGESTS_PER_NAME = 25
 
 /**
- * The largest share of a member, relative to the mean. It applies to its slots as primary, and to
- * those for which it is one of the first two. Higher: less even shares. Lower: more slots move
- * between old members when a new one joins. A change needs a new feature level.
+ * The largest share of slots that a member may have, relative to the mean. The limit applies to its
+ * slots as primary, and to those for which it is one of the first two members. Higher: less even
+ * shares. Lower: more slots move between old members when a new one joins. A change needs a new
+ * feature level.
  */
 export const MAX_SHARE = 1.1

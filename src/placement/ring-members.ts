@@ -21,16 +21,19 @@ export type Absence = 'stopped' | 'crashed' | 'for-good'
 export class RingMembers {
   readonly #graceMs: number
   readonly #present = new Set<string>()
-  /** By absent name: when it is removed from the ring. */
+  /** For each absent member: when it is removed from the ring, in monotonic ms. */
   readonly #absentUntilMs = new Map<string, number>()
   /**
-   * By name: when the period after its last crash ends. Kept for a while, so that a second crash
-   * does not start a new period.
+   * For each member that has crashed: when its grace period ends. The time is kept for a while, so
+   * that a second crash does not start a new period.
    */
   readonly #crashUntilMs = new Map<string, number>()
-  /** Absent names that crashed or became unreachable, oldest first. */
+  /** The absent members that crashed or became unreachable, oldest first. */
   readonly #crashed = new Set<string>()
-  /** Names that have left the ring after their period, and that no other member has replaced. */
+  /**
+   * The members that have left the ring after their grace period, and that no new member has
+   * replaced.
+   */
   readonly #overdue = new Set<string>()
   #unwanted: (name: string) => boolean = () => false
 
@@ -38,7 +41,10 @@ export class RingMembers {
     this.#graceMs = graceMs
   }
 
-  /** A decommissioned member counts as absent while it still transfers its slots. */
+  /**
+   * Records a live member. A decommissioned one (`forGood`) leaves the ring although it still runs
+   * to transfer its slots.
+   */
   memberUp(name: string, forGood: boolean): void {
     const isKnown = this.#present.has(name) || this.#absentUntilMs.delete(name)
     if (!isKnown && !forGood) {
@@ -67,7 +73,10 @@ export class RingMembers {
     return untilMs
   }
 
-  /** Sets which names Kubernetes expects. Live members stay on the ring all the same. */
+  /**
+   * Sets the test for names that Kubernetes no longer expects. Such a member stays on the ring only
+   * while it is live.
+   */
   setExpectedMembers(unwanted: (name: string) => boolean): void {
     this.#unwanted = unwanted
   }
@@ -76,14 +85,14 @@ export class RingMembers {
     return this.#unwanted(name)
   }
 
-  /** The absent member is confirmed gone. */
+  /** Records that an absent member has certainly ended, so that it no longer counts as missing. */
   confirmGone(name: string): void {
     this.#crashed.delete(name)
   }
 
   /**
-   * Names that are no longer on the ring but may still be running. At most 4096, the oldest are
-   * removed first.
+   * The crashed or unreachable members that have left the ring but may still be running. At most
+   * 4096 are remembered, and the oldest are forgotten first.
    */
   missing(nowMs: number): string[] {
     const onRing = new Set(this.names(nowMs))
@@ -92,7 +101,10 @@ export class RingMembers {
     return [...this.#crashed].filter((name) => !onRing.has(name)).sort()
   }
 
-  /** Names that are not on the ring as of the last `names`, but are expected to return. */
+  /**
+   * The members that have left the ring, as of the last call of `names`, but are expected to
+   * return.
+   */
   overdue(): string[] {
     for (const name of this.#overdue) if (this.#unwanted(name)) this.#overdue.delete(name)
     return [...this.#overdue]

@@ -15,12 +15,12 @@ import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 
 /** Number of rings to cache. A member that returns needs the old ring again. */
 const MAX_CACHED_RINGS = 64
-/** Number of names that are kept for each range of slots. */
+/** Number of leading names in the preference order that are cached for each range of slots. */
 const KEPT_RANKS = 4
 const remembered = new Map<string, Ring>()
 
 export class Ring {
-  /** Sorted. */
+  /** The names of the members on the ring, sorted. */
   readonly names: readonly string[]
   readonly #hashes: readonly Hashes[]
   readonly #zones: ZoneNumbers
@@ -32,7 +32,10 @@ export class Ring {
     this.#zones = zones
   }
 
-  /** `zoneOf` returns an empty string for an unknown zone. */
+  /**
+   * Returns the ring of these names, from a cache if possible. `zoneOf` returns an empty string for
+   * an unknown zone.
+   */
   static of(names: Iterable<string>, zoneOf: (name: string) => string = () => ''): Ring {
     const sorted = [...new Set(names)].sort()
     const zones = numberZones(sorted, zoneOf)
@@ -55,14 +58,17 @@ export class Ring {
   }
 
   /**
-   * The number of the slot's range. Slots with the same number have the same order. There are at
-   * most 100 ranges for each name.
+   * The index of the range that contains the slot. Slots of one range have the same preference
+   * order. There are at most 100 ranges for each name.
    */
   rangeIndex(slot: number): number {
     return this.names.length === 0 ? 0 : (this.#orders.ranges.pointOf[slot] as number)
   }
 
-  /** The end of a run of slots with the same order. */
+  /**
+   * Returns the end of the range of slots from `from` that have the same preference order, at most
+   * `to`.
+   */
   rangeEnd(from: number, to: number): number {
     return this.names.length === 0 ? to : sameNumberUntil(this.#orders.ranges.pointOf, from, to)
   }
@@ -76,7 +82,10 @@ export class Ring {
     return limit
   }
 
-  /** Whether `name` comes before `other`. Names that are not on the ring come last, sorted. */
+  /**
+   * Whether `name` comes before `other` in the slot's preference order. Names that are not on the
+   * ring come last, in alphabetical order.
+   */
   precedes(slot: number, name: string, other: string): boolean {
     for (let rank = 0; rank < this.names.length; rank++) {
       const found = this.at(slot, rank)
@@ -96,16 +105,24 @@ export class Ring {
   }
 }
 
-/** The preference orders as indexes into the names. */
+/** The preference orders of all ranges, computed on demand, as indexes into the names. */
 class Orders {
   readonly ranges: Ranges
   readonly #zoneRanks: ZoneRanks | null
-  /** By point and rank, -1 until it is read. */
+  /**
+   * The cached first names of each range, indexed by point and rank. -1 until they are first read.
+   */
   readonly #kept: Int16Array
-  /** The point that was read last, and its order as far as it is known. Other ranks are -1. */
+  /**
+   * The point at which the last walk around the ring began, and the order that it has found so far.
+   * Ranks that are not known yet are -1.
+   */
   #start = -1
   readonly #order: Int16Array
-  /** The next point to look at, and the names of the points since `#start`. */
+  /**
+   * The state of the last walk around the ring: the next point to visit, and the names seen since
+   * `#start`.
+   */
   #point = 0
   #seenCount = 0
   readonly #isSeen: Uint8Array
@@ -126,7 +143,10 @@ class Orders {
     return this.#kept[index] as number
   }
 
-  /** Follows the points from `start` until the name at `rank` is known. Continues the last walk. */
+  /**
+   * Walks around the ring from the point `start` until the name at `rank` is known. Continues the
+   * last walk if it had the same start.
+   */
   #walk(start: number, rank: number): number {
     if (start !== this.#start) {
       this.#start = start

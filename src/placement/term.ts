@@ -21,25 +21,35 @@ export interface History extends Stamp {
   readonly founder: string
   /** The primary whose copy the history began with. `null` if it began empty. */
   readonly source: Process | null
-  /** The position of that copy: later writes of `source` are not part of this history. */
+  /**
+   * The position of the copy that the history began with. Later writes of `source` are not part of
+   * this history.
+   */
   readonly fork: Stamp
   /**
-   * A copy of a higher rank replaces this history if it is further than this time, in ms since
-   * 1970. It is the fork, except that a provisional history goes back to its last complete copy.
+   * A copy with a term of a higher rank replaces this history if its position is well beyond this
+   * stamp time. This is the time of the fork, or for a provisional history that of its last
+   * complete copy.
    */
   readonly baseStampMs: number
 }
 
 export interface Term extends Stamp {
   readonly name: string
-  /** The process that took the slot. A restarted member owns nothing. */
+  /**
+   * The generation of the process that took the slot. A restarted member has a new one, so it owns
+   * nothing.
+   */
   readonly generation: number
-  /** The member saw a majority. */
+  /** Whether the member saw a majority of the expected members when it took the term. */
   readonly hasQuorum: boolean
-  /** Entries may not be evicted, and an absent member may have a better copy of them. */
+  /**
+   * Whether the term was taken while an absent member may have had a better copy of entries that
+   * may not be evicted. Such a term loses against all others.
+   */
   readonly isProvisional: boolean
   readonly history: History
-  /** The process that passed the slot on with all its entries. Absent after a failover. */
+  /** The process that transferred the slot with all its entries. Absent after a failover. */
   readonly from?: Process
 }
 
@@ -61,8 +71,8 @@ export function compareRanks(a: Term, b: Term): number {
 }
 
 /**
- * Positive if `a` is later. The history counts first: a transfer on the smaller side of a partition
- * must not overtake the failover of the majority.
+ * Positive if `a` is later than `b`. The start of the history is compared first, because a transfer
+ * on the smaller side of a partition must not overtake the failover of the majority.
  */
 export function compareAges(a: Term, b: Term): number {
   const [one, other] = [a.history.founder, b.history.founder]
@@ -78,8 +88,9 @@ export function sameTerm(a: Term | null, b: Term | null): boolean {
 }
 
 /**
- * Recently decoded terms by their time, oldest first. Thousands of slots share a term, and equal
- * objects are compared faster. A large cluster has thousands of terms.
+ * Limits for the cache of recently used terms, by the ms of their stamp. Decoding returns the
+ * cached object, because thousands of slots share a term and identical objects compare faster. A
+ * large cluster has thousands of terms.
  */
 const MAX_RECENT_TIMES = 4096
 const MAX_TERMS_OF_A_TIME = 64
@@ -116,7 +127,7 @@ function decodeProcess(reader: ByteReader): Process | null {
   return name === '' ? null : { name, generation: reader.u48() }
 }
 
-/** Throws a `MalformedError`. */
+/** Throws a `MalformedError` if the bytes are invalid. */
 export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
   const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
@@ -125,7 +136,8 @@ export function decodeTerm(reader: ByteReader): Term {
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }
-  // Two members that transfer slots in the same millisecond can create equal terms.
+  // Two members that transfer slots in the same millisecond can create equal terms, so a cached
+  // term must also have the same origin.
   const hasSameSource = (other: Term): boolean =>
     other.from?.name === from?.name && other.from?.generation === from?.generation && sameHistory(other, term)
   const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))

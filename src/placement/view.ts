@@ -12,7 +12,7 @@ import { Ring } from './ring.ts'
 export interface Presence {
   readonly name: string
   readonly generation: number
-  /** The member is stopping: it gets no new slots. */
+  /** Whether the member is stopping, so that it gets no new slots. */
   readonly leaving: boolean
 }
 
@@ -23,22 +23,26 @@ export interface ViewInput {
   /** Names on the ring that are confirmed gone: deleted pods, and members that left. */
   readonly confirmedGone: Iterable<string>
   /**
-   * Names that were removed from the ring after a long absence and may be on the other side of a
+   * Names that were removed from the ring after a long absence, and may be on the other side of a
    * partition. Default: none.
    */
   readonly missing?: Iterable<string>
   /** Names that were removed from the ring and are expected to return. Default: none. */
   readonly overdue?: Iterable<string>
-  /** Other names that are expected and may be running, met or not. Default: none. */
+  /**
+   * Other names that are expected and may be running, even if this member has never met them.
+   * Default: none.
+   */
   readonly expected?: Iterable<string>
-  /** Whether Kubernetes has scaled the name down. `quorum` then ignores it. Default: never. */
+  /** Whether Kubernetes has scaled a member down, so that `quorum` ignores it. Default: never. */
   readonly isScaledDown?: (name: string) => boolean
-  /** R: number of copies in addition to the primary. */
+  /** The number of copies of a slot in addition to its primary. */
   readonly replicas: number
-  /** The last zone of each name, empty for none. Default: no zones. */
+  /** Returns the last known zone of a member, or an empty string. Default: no zones. */
   readonly zoneOf?: (name: string) => string
   /**
-   * Number of members that run according to discovery. One may have replaced a member that is gone.
+   * Number of members that run according to discovery. It can include the unknown replacement of a
+   * member that is gone.
    */
   readonly runningCount?: number
 }
@@ -46,22 +50,24 @@ export interface ViewInput {
 const NOBODY: ReadonlySet<string> = new Set()
 
 /**
- * How many of the members this one sees. `most`: more than half of the expected members, met or
- * not. New terms are quorum terms then. `few`: less than half of those that it has met. Failovers
- * wait then, because a majority may still be there.
+ * How many of the members this one sees. With `most`, it sees more than half of the expected
+ * members, and takes quorum terms. With `few`, it sees less than half of those that it has met, and
+ * its failovers wait, because a majority may exist elsewhere. `half` is anything in between.
  */
 export type Quorum = 'most' | 'half' | 'few'
 
 export class ClusterView {
   readonly ring: Ring
-  /** The ring after the return of all absent members. */
+  /** The ring as it would be after the return of all absent members. */
   readonly fullRing: Ring
   readonly replicas: number
-  /** Number of members that may be running, met or not, with this one. */
+  /** Number of members that may be running, including this one and those that it has never met. */
   readonly size: number
-  /** Fewer than half of the members that were met and may be running are live. */
+  /**
+   * Whether this member sees less than half of the members that it has met and that may be running.
+   */
   readonly isMinority: boolean
-  /** All members that may be running are live. */
+  /** Whether all members that may be running are live. */
   readonly allPresent: boolean
   readonly #present = new Map<string, Presence>()
   readonly #confirmedGone: ReadonlySet<string>
@@ -124,8 +130,8 @@ export class ClusterView {
   }
 
   /**
-   * The members with a copy of the slot. Those that the primary cannot reach are replaced by the
-   * next ones, as far as there are any.
+   * The members that should have a copy of the slot. Those in `cutOff`, which the primary cannot
+   * reach, are replaced by the next ones in preference order, if there are any.
    */
   assignedMembers(slot: number, cutOff: ReadonlySet<string> = NOBODY): string[] {
     const assigned: string[] = []

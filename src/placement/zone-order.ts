@@ -1,9 +1,9 @@
 /**
  * Zone order: reorders the members of a slot so that its copies are in different zones.
  *
- * Names are sorted by the number of names of their own zone before them. Equal names keep their
- * order. The first name of each zone therefore comes before the second name of any zone. The first
- * name stays the first, so zones do not move any primary.
+ * Names are sorted by the number of names of their own zone before them. Names with the same number
+ * keep their order. The first name of each zone therefore comes before the second name of any zone.
+ * The first name stays the first, so zones do not move any primary.
  *
  * A name without a zone counts as a zone of its own. If zones are configured on a running cluster
  * member by member, this moves the fewest copies.
@@ -18,8 +18,8 @@
 export type ZoneNumbers = readonly number[] | null
 
 /**
- * `names` are in the order of the ring. The names of the zones have no influence, only which
- * members share one.
+ * Numbers the zones of `names`, which are in the order of `Ring.names`. The result depends only on
+ * which members share a zone, not on what the zones are called.
  */
 export function numberZones(names: readonly string[], zoneOf: (name: string) => string): ZoneNumbers {
   const numbers = new Map<string, number>()
@@ -37,11 +37,14 @@ export function numberZones(names: readonly string[], zoneOf: (name: string) => 
 /** Gives the names of one slot their ranks, one name at a time, so that a caller can stop early. */
 export class ZoneRanks {
   readonly #zones: readonly number[]
-  /** Round r has the names with r names of their own zone before them. By round: its first rank. */
+  /**
+   * The first rank of each round. Round r has the names that have r names of their own zone before
+   * them.
+   */
   readonly #firstRanks: number[] = [0]
-  /** By round: its next free rank. */
+  /** The next free rank of each round. */
   readonly #nextRanks: number[] = []
-  /** By zone: the number of its names so far. */
+  /** For each zone: how many of its names have got a rank so far. */
   readonly #seen: Uint16Array
 
   constructor(zones: readonly number[]) {
@@ -52,13 +55,13 @@ export class ZoneRanks {
       this.#firstRanks.push(rounds.filter((other) => other < round).length)
   }
 
-  /** Begins with the next slot. */
+  /** Forgets the ranks given so far, to begin the order of another slot. */
   reset(): void {
     this.#seen.fill(0)
     this.#nextRanks.length = 0
   }
 
-  /** The rank of the next name on the ring. `name` is an index into the zones. O(1). */
+  /** Returns the rank of the next name on the ring. `name` is its index in `Ring.names`. O(1). */
   next(name: number): number {
     const round = this.#roundOf(name)
     const rank = this.#nextRanks[round] ?? (this.#firstRanks[round] as number)
