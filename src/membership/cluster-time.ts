@@ -15,10 +15,11 @@
  * A settled member follows its wall clock while the wall clocks of most members agree with it. If
  * all machines change their time, it follows. If only one machine does, it does not. If most
  * members agree on another time, it takes that time. If four or more members are divided into
- * halves, the later half does. Otherwise nothing changes without a majority, as with two members.
+ * halves, the half with the later time takes the earlier one. Otherwise nothing changes without a
+ * majority, as with two members.
  *
- * The median of an even number is the earlier one. An early clock keeps entries too long, and a
- * late one loses them. Callers pass all times.
+ * Of an even number of clocks, the earlier of the two middle ones is the median. An early clock
+ * keeps entries too long, and a late one loses them. Callers pass all times.
  */
 import { AGREEMENT_MS, DEAD_BAND_MS, ENOUGH_CLOCKS, RECONCILED_MS, SETTLE_WAIT_MS, STALE_CLOCK_MS } from './options.ts'
 
@@ -26,24 +27,24 @@ import { AGREEMENT_MS, DEAD_BAND_MS, ENOUGH_CLOCKS, RECONCILED_MS, SETTLE_WAIT_M
 export interface PeerClock {
   readonly name: string
   readonly generation: number
-  /** The time that it uses, minus this member's monotonic time. */
+  /** The cluster time of the other member, minus this member's monotonic time. */
   readonly clockOffsetMs: number
-  /** The wall clock of its machine, minus this member's monotonic time. */
+  /** The wall clock of the other member's machine, minus this member's monotonic time. */
   readonly wallOffsetMs: number
   readonly settled: boolean
-  /** In this member's monotonic time. */
+  /** When the clocks were measured, in this member's monotonic ms. */
   readonly heardMs: number
 }
 
 /** The time of a member, as it is reported to others. */
 export interface MemberTime {
-  /** Minus its monotonic time. */
+  /** The member's cluster time minus its monotonic time, in ms. */
   readonly offsetMs: number
   readonly settled: boolean
 }
 
 export interface ClockReading {
-  /** Monotonic. */
+  /** The monotonic time of this member, in ms. */
   readonly nowMs: number
   readonly wallMs: number
   /** The clocks of the other live members. */
@@ -55,13 +56,16 @@ export interface ClockReading {
    * a majority.
    */
   readonly known: number
-  /** The member has met another one. */
+  /** Whether this member has met another one. */
   readonly met: boolean
-  /** No other member is expected. */
+  /** Whether this member may start without meeting another one. */
   readonly alone: boolean
 }
 
-/** A change for the log. `byMs`: how far the time was changed, or would have been. */
+/**
+ * A decision about the time, for the log. `byMs` is how far the time was changed, or would have
+ * been.
+ */
 export interface ClockChange {
   readonly kind: 'settled' | 'followed' | 'refused' | 'yielded'
   readonly byMs: number
@@ -70,9 +74,12 @@ export interface ClockChange {
 export interface TimeStats {
   /** This member's time minus the wall clock of its machine. */
   readonly aheadOfWallMs: number
-  /** The largest difference to the time of another member. */
+  /** The largest difference between this member's time and that of another member. */
   readonly spreadMs: number
-  /** Changes of the wall clock by more than 500 ms that were followed, and that were ignored. */
+  /**
+   * Number of steps of the wall clock by more than 500 ms that were followed, and that were
+   * ignored.
+   */
   readonly followedTotal: number
   readonly refusedTotal: number
 }
@@ -82,7 +89,9 @@ export class ClusterTime {
   #wallOffsetMs: number
   #settled = false
   #metMs: number | null = null
-  /** The wall clock of this machine is being ignored. */
+  /**
+   * Whether the wall clock of this machine is being ignored, because most members disagree with it.
+   */
   #refusing = false
   #spreadMs = 0
   #followedTotal = 0
@@ -97,14 +106,17 @@ export class ClusterTime {
     return { offsetMs: this.#offsetMs, settled: this.#settled }
   }
 
-  /** Until this is true, the member may not create stamps. Stays true. */
+  /**
+   * Whether the initial time is decided. Until then, the member may not create stamps. Once true,
+   * it stays true.
+   */
   get settled(): boolean {
     return this.#settled
   }
 
   /**
-   * Must be called about every second, and more often until the clock has settled. O(n log n) in
-   * the number of members.
+   * Compares the clocks and adjusts the time. Must be called about every second, and more often
+   * until the clock has settled. O(n log n) in the number of members.
    */
   update(reading: ClockReading): ClockChange | null {
     const peers = reading.peers.filter(({ heardMs }) => reading.nowMs - heardMs <= STALE_CLOCK_MS)
@@ -177,12 +189,12 @@ function isMost(some: number, all: number): boolean {
   return some * 2 > all
 }
 
-/** Number of offsets within `toleranceMs` of this one. */
+/** Number of `offsets` within `toleranceMs` of `offsetMs`. */
 function count(offsets: readonly number[], offsetMs: number, toleranceMs: number): number {
   return offsets.filter((other) => Math.abs(other - offsetMs) <= toleranceMs).length
 }
 
-/** The earlier median of an even number. There must be at least one. */
+/** The median, or the earlier of the two middle values. `offsets` must not be empty. */
 function median(offsets: readonly number[]): number {
   return [...offsets].sort((a, b) => a - b)[(offsets.length - 1) >> 1] as number
 }

@@ -18,8 +18,11 @@ export interface Context {
   readonly own: OwnRecord
   readonly list: MemberList
   readonly awareness: Awareness
-  /** Runs `fn` as a turn of this member, or not at all after it is closed. */
+  /**
+   * Runs the handler `fn` of a timer, packet or exchange, after checking whether the process was
+   * paused. Does nothing once membership is closed.
+   */
   readonly handleEvent: (fn: () => void) => void
-  /** Runs `fn` as a turn of this member after `ms`, unless it is closed by then. */
+  /** Passes `fn` to `handleEvent` after `ms`. */
   readonly later: (ms: number, fn: () => void) => Timer
 }

@@ -19,35 +19,43 @@ export const MAX_PROBE_TIMEOUT_MS = 400
  * sooner, and a firewall that rejects only some paths causes them more often.
  */
 export const CLOSED_PORT_WAIT_MS = 100
-/** A ping over TCP whose connection breaks is sent this often, with this time in between. */
+/**
+ * A ping over TCP whose connection breaks is tried up to `PING_ATTEMPTS` times, `PING_RETRY_MS`
+ * apart.
+ */
 export const PING_ATTEMPTS = 3
 export const PING_RETRY_MS = 20
 /** Number of members that are asked to probe a member that did not respond. */
 export const INDIRECT_PROBES = 3
 /**
- * Multiplied with log10(max(10, members)) and the probe interval, this is the shortest time for a
- * suspect to refute. Lower: dead members are detected sooner, and slow members are declared dead
- * more often.
+ * The shortest time for a suspect to refute is this number times log10(max(10, members)) times the
+ * probe interval. Lower: dead members are detected sooner, and slow members are declared dead more
+ * often.
  */
 export const SUSPICION_MULTIPLIER = 3
-/** The longest time to refute is this many times the shortest. */
+/**
+ * If no second member confirms a suspicion, the suspect has this many times longer to refute it.
+ */
 export const SUSPICION_MAX_MULTIPLIER = 4
 export const GOSSIP_INTERVAL_MS = 100
-/** Number of members that get each gossip round. */
+/** Number of random members to which each gossip round sends updates. */
 export const GOSSIP_FANOUT = 3
-/** Each member sends an update this many times ceil(log10(members + 1)) times. */
+/** Each member gossips an update `RETRANSMIT_MULTIPLIER * ceil(log10(members + 1))` times. */
 export const RETRANSMIT_MULTIPLIER = 4
 export const PUSH_PULL_INTERVAL_MS = 15_000
-/** For a push/pull, and for a ping over TCP. */
+/** Timeout of a push/pull, an echo or a version check over TCP. */
 export const EXCHANGE_TIMEOUT_MS = 2_000
 /**
- * One dead member and the seeds that never responded are contacted again after this time, or up to
- * twice that.
+ * After this time, or up to twice as long, a member contacts one dead member and the seeds without
+ * a live member again.
  */
 export const ANNOUNCE_INTERVAL_MS = 5_000
-/** After a longer gap between two events, this process counts as paused. */
+/** If no timer or packet was handled for longer than this, the process counts as paused. */
 export const PAUSE_MS = 1_000
-/** Shortest interval between updates if only the version of the routing table changed. */
+/**
+ * Shortest interval between two updates of a member's meta that change only the version of its
+ * routing table.
+ */
 export const TABLE_VERSION_INTERVAL_MS = 50
 /** Shortest interval between two extra gossip rounds. */
 export const PROMPT_GOSSIP_INTERVAL_MS = 20
@@ -55,14 +63,14 @@ export const PROMPT_GOSSIP_INTERVAL_MS = 20
 export const HINT_INTERVAL_MS = 200
 
 /**
- * Acks that took longer, in ms, are not used to compare clocks. The error is up to half of it.
- * Higher: less exact. Lower: no comparison over slow networks.
+ * An ack with a longer round trip is not used to compare clocks, because the error is up to half of
+ * the round trip. Higher: less exact. Lower: no comparison over slow networks.
  */
 export const MAX_ROUND_TRIP_MS = 500
 
 /**
- * The first interval between two contacts with a seed that does not respond, in ms. It doubles up
- * to the second number. Higher: fewer packets. Lower: a new member joins sooner.
+ * The first interval between two contacts with a seed that does not respond. It doubles up to
+ * `MAX_SEED_DELAY_MS`. Higher: fewer packets. Lower: a new member joins sooner.
  */
 export const FIRST_SEED_DELAY_MS = 100
 export const MAX_SEED_DELAY_MS = 2_000
@@ -74,34 +82,40 @@ export const MAX_SEED_DELAY_MS = 2_000
 export const JOIN_PROBES = 7
 
 /**
- * Number of members that a leaving member tells in each round. Higher: the others learn it sooner,
- * and more packets are sent.
+ * A leaving member tells `LEAVE_FANOUT` members in each of `LEAVE_ROUNDS` rounds. Higher: the
+ * others learn it sooner, and more packets are sent.
  */
 export const LEAVE_FANOUT = 10
 export const LEAVE_ROUNDS = 4
-/** Longest time between two rounds. Lower: a burst of lost packets can hit all rounds. */
+/**
+ * Longest time between two rounds in which a member announces that it leaves. Lower: a burst of
+ * lost packets can hit all rounds.
+ */
 export const LEAVE_INTERVAL_MS = 100
 
 /**
- * The highest awareness score. A member multiplies its probe interval by one more than its score.
- * Higher: fewer false suspicions by slow members, which then detect crashes later.
+ * The highest awareness score, which is Lifeguard's measure of a member's own poor health. A member
+ * multiplies its probe interval by its score plus one. Higher: slow members raise fewer false
+ * suspicions, and detect crashes later.
  */
 export const MAX_SCORE = 3
 /**
- * So much lag of the event loop, in ms, raises the score by one. It is half of the slack of the
- * shortest probe timeout. Higher: a slow member suspects others sooner.
+ * A lag of the event loop raises the awareness score by one for each such period. Higher: a slow
+ * member suspects others sooner.
  */
 export const LAG_POINT_MS = 250
 
 /**
- * The part of the remaining interval after which a relay sends its nack. Higher: more time for an
- * ack, and the nack may arrive too late.
+ * A relay of an indirect probe sends its nack after this share of the remaining probe interval.
+ * Higher: more time for an ack, and the nack may arrive too late.
  */
 export const NACK_SHARE = 0.8
 
 // Limits
 
-/** Longer lists of seeds are cut, because every member knows the others. */
+/**
+ * Limit for the list of seeds. A longer list is cut, because any one member introduces all others.
+ */
 export const MAX_SEEDS = 256
 /** Limit for concurrent contacts with seeds. */
 export const MAX_ANNOUNCEMENTS = 16
@@ -113,21 +127,30 @@ export const ROUND_TRIPS_KEPT = 64
 // Cluster time
 
 /**
- * Clocks with a smaller difference agree. NTP and measurements over slow networks are more exact.
+ * Two clocks agree if they differ by at most this much. NTP, and measurements even over slow
+ * networks, are more exact.
  */
 export const AGREEMENT_MS = 500
 /**
- * A wall clock that was ignored must come this close before it is used again, so that the state
- * does not alternate.
+ * Hysteresis: a wall clock that was ignored must come this close to the others before it is used
+ * again.
  */
 export const RECONCILED_MS = 250
-/** Smaller differences are ignored, because wall clocks are read in whole ms. */
+/**
+ * Smaller differences between the wall clock and cluster time are ignored, because wall clocks are
+ * read in whole ms.
+ */
 export const DEAD_BAND_MS = 20
-/** How long a member that has met others waits for their clocks. */
+/** How long a new member that has met others waits for their clocks before it settles its time. */
 export const SETTLE_WAIT_MS = 2_000
-/** Number of clocks that is sufficient for a median. */
+/**
+ * A new member settles its time as soon as it knows this many clocks, even if they are no majority.
+ */
 export const ENOUGH_CLOCKS = 5
-/** Older clocks do not count. Every live member reports its clock once per round of probes. */
+/**
+ * A peer's clock reading is ignored at this age. Every live member reports its clock once in each
+ * round of probes.
+ */
 export const STALE_CLOCK_MS = 120_000
 
 /**

@@ -14,11 +14,11 @@ import type { MemberRecord } from './record.ts'
 import { encodeMeta } from './wire/record-codec.ts'
 
 export interface OwnIdentity {
-  /** At most 128 bytes. */
+  /** The name of the member, at most 128 bytes. */
   readonly name: string
   /**
-   * Higher than that of every earlier process, as far as known. It is raised if other members know
-   * a higher one.
+   * Must be higher than the generation of every earlier process with this name. It is raised if
+   * other members know a higher one.
    */
   readonly generation: number
   readonly address: Address
@@ -27,7 +27,10 @@ export interface OwnIdentity {
 
 export class OwnRecord {
   record: MemberRecord
-  /** The meta to publish. Newer than the record while a table version waits. */
+  /**
+   * The meta to publish. It is newer than that of the record while a new routing table version is
+   * being delayed.
+   */
   #wanted: MemberMeta
   #publishedMs = Number.NEGATIVE_INFINITY
 
@@ -46,7 +49,7 @@ export class OwnRecord {
     }
   }
 
-  /** Another process of this name has `generation`, so this one takes a higher one. */
+  /** Takes a generation above `generation`, which another process with this name has. */
   raiseGeneration(generation: number): void {
     this.#become({ generation: generation + 1, incarnation: 0 })
   }
@@ -69,7 +72,10 @@ export class OwnRecord {
     this.#wanted = wanted
   }
 
-  /** When the meta may be published: 0 for now, undefined if it is published already. */
+  /**
+   * The time in ms until the changed meta may be published: 0 for now, undefined if it is published
+   * already.
+   */
   publishInMs(nowMs: number): number | undefined {
     if (encodeMeta(this.#wanted).equals(this.record.metaBytes)) return undefined
     const sameElse = encodeMeta({ ...this.#wanted, tableVersion: this.record.meta.tableVersion }).equals(

@@ -13,16 +13,16 @@ import type { MemberIdentity, MemberRecord } from './record.ts'
 
 /** The clocks of a member when it sent the ack, in ms since 1970. */
 export interface AckClock {
-  /** The time that the member uses. */
+  /** The cluster time of the member. */
   readonly clockMs: number
-  /** The wall clock of its machine. */
+  /** The wall clock of the member's machine. */
   readonly wallMs: number
   /** False for a new member that has not compared its clock with others. */
   readonly settled: boolean
 }
 
 export class PeerClocks {
-  /** By name, at most one for each known member. */
+  /** The latest clock reading of each known member, by name. */
   readonly #heard = new Map<string, PeerClock>()
   readonly #clock: Clock
   /** The time of this member. `null` until it is known. */
@@ -32,7 +32,7 @@ export class PeerClocks {
     this.#clock = clock
   }
 
-  /** What this member reports in its acks. */
+  /** The clock fields for the acks of this member. Empty until its time is known. */
   own(): { readonly clock?: AckClock } {
     if (this.time === null) return {}
     const { offsetMs, settled } = this.time
@@ -58,7 +58,7 @@ export class PeerClocks {
     })
   }
 
-  /** The clocks of these processes. Others are removed. */
+  /** Returns the clocks of these live processes, and forgets those of all others. */
   of(live: readonly MemberRecord[]): PeerClock[] {
     const clocks: PeerClock[] = []
     for (const { name, generation } of live) {

@@ -26,11 +26,11 @@ export interface MemberRecord extends Member {
   /** 32 random bits that tell two processes with the same generation apart. */
   readonly processId: number
   /**
-   * The member that suspects it or declared it dead, else empty. Suspicions from several members
-   * shorten the deadline (see suspicion.ts).
+   * The member that has suspected this one or declared it dead, or empty. Suspicions from several
+   * members shorten the deadline (see suspicion.ts).
    */
   readonly suspectedBy: string
-  /** Kubernetes has deleted the pod. The member cannot refute this. */
+  /** Whether Kubernetes has deleted the member's pod. The member cannot refute this. */
   readonly confirmedGone: boolean
   /** `meta` as the member has encoded it, including fields of later versions. */
   readonly metaBytes: Buffer

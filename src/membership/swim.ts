@@ -16,8 +16,8 @@
  * exits afterwards. Messages name their receiver, so only a seed can bring in a member of another
  * name: a stranger at the address of a dead member stays apart.
  *
- * Everything runs in a turn of a timer, a packet or an exchange. Each turn first checks whether the
- * process was paused.
+ * All code runs in the handler of a timer, a packet or an exchange. Each handler first checks
+ * whether the process was paused.
  */
 
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
@@ -75,7 +75,7 @@ export interface SwimParts {
   readonly self: OwnIdentity
   /** Members of other clusters are ignored. */
   readonly clusterId: string
-  /** A bit for each database. Members with other bits are ignored, too. Default: 0. */
+  /** A bit for each unsharded database. Members with another setting are ignored. Default: 0. */
   readonly unshardedDatabases?: number
   readonly events: MembershipEvents
   /** Number of messages that were rejected because of their signature. */
@@ -103,11 +103,14 @@ export class Swim {
   #announcements = 0
   #lastEventMs = 0
   #publishDue = false
-  /** Called when the leave messages were sent. */
+  /** The callbacks of `leave`, which are called when the leave messages were sent. */
   readonly #left: (() => void)[] = []
   #packetsReceivedTotal = 0
   #packetsRefusedTotal = 0
-  /** When a message was last rejected for each of these reasons. */
+  /**
+   * When a message was last rejected for other unsharded databases, and for another protocol
+   * version.
+   */
   readonly #differedMs = { sharding: Number.NEGATIVE_INFINITY, protocol: Number.NEGATIVE_INFINITY }
   /** When another member has last probed this process. */
   #probedMs = Number.NEGATIVE_INFINITY
@@ -176,7 +179,7 @@ export class Swim {
       () => awareness.scale(PROBE_INTERVAL_MS),
       () => this.#probeNext(),
     )
-    // Starts at a random time, so that members that started together do not act together.
+    // Push/pull starts at a random time, so that members that started together do not act together.
     this.#every(
       PUSH_PULL_INTERVAL_MS * random.next(),
       () => PUSH_PULL_INTERVAL_MS * (0.75 + random.next() / 2),
@@ -195,8 +198,8 @@ export class Swim {
   }
 
   /**
-   * This member as the others see it. Has the old routing table version while a new one waits to be
-   * published.
+   * The record of this member as the others see it. It has the old routing table version while a
+   * new one waits to be published.
    */
   self(): Member {
     return this.#context.own.record
@@ -228,7 +231,7 @@ export class Swim {
     this.#publish()
   }
 
-  /** The time of this member, which acks report from now on. */
+  /** Sets the cluster time of this member, which its acks report from now on. */
   setClock(time: MemberTime): void {
     this.#peerClocks.time = time
   }
@@ -241,7 +244,10 @@ export class Swim {
     return this.#peerClocks.of(this.#context.list.live())
   }
 
-  /** The pod with this UID was deleted, so its process has ended. The member cannot refute this. */
+  /**
+   * Declares a member dead because its pod with this UID was deleted. The member cannot refute
+   * this.
+   */
   confirmGone(name: string, uid: string): void {
     const { list, logger, own } = this.#context
     if (uid === '' || this.#phase === 'closed') return
@@ -251,14 +257,17 @@ export class Swim {
       return
     }
     const known = list.get(name)
-    // A member that was declared dead is marked as confirmed gone, without an event.
+    // A member that is already dead is still marked as confirmed gone below, which causes no event.
     if (known === undefined || known.meta.uid !== uid || known.confirmedGone) return
     logger.info({ member: name, generation: known.generation }, 'Kubernetes deleted the pod of a member')
     this.#states.applyUpdate({ ...known, state: 'dead', confirmedGone: true, suspectedBy: '' })
     this.#gossiper.promptly()
   }
 
-  /** A connection to this member failed. It is probed now instead of in turn. */
+  /**
+   * Probes a member at once, without waiting for its place in the round, because a connection to it
+   * has failed.
+   */
   hintUnreachable(name: string): void {
     const { clock, list } = this.#context
     const known = list.get(name)
@@ -326,10 +335,11 @@ export class Swim {
     this.#later(intervalMs, () => this.#announceLeave(rounds - 1, intervalMs))
   }
 
-  // Turns.
+  // Events and timers.
 
   /**
-   * Runs every event of this member. After a pause, expired timers are no evidence against others.
+   * Runs the handler of any event. After a pause of the process, it first cancels the probes and
+   * extends the suspicions, because their timeouts prove nothing.
    */
   #handleEvent(fn: () => void): void {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
@@ -337,7 +347,7 @@ export class Swim {
     const nowMs = clock.now()
     const gapMs = nowMs - this.#lastEventMs
     this.#lastEventMs = nowMs
-    // Gossip rounds cause a turn in each interval.
+    // The gossip timer causes an event in each interval, so any longer gap is lag.
     awareness.observeLag(gapMs - GOSSIP_INTERVAL_MS)
     if (gapMs > PAUSE_MS) {
       logger.warn({ gapMs: Math.round(gapMs) }, 'process was paused')
@@ -369,7 +379,8 @@ export class Swim {
   }
 
   #gossipTick(): void {
-    // Sent once and directly, so that a live member can refute it.
+    // Each member that is declared dead is told so directly, so that it can refute this if it is
+    // alive.
     for (const dead of this.#states.declareDead()) this.#sendRecord(dead, dead)
     this.#gossiper.round()
     this.#announceToSeeds()
@@ -454,14 +465,15 @@ export class Swim {
     const { clock, list, own } = this.#context
     const to = { address: from, name: source.name }
     if (!isSameMember(target, own.record)) {
-      // The ping was meant for an earlier process.
+      // The ping was meant for another process. If that is an earlier one of this name, the sender
+      // is told of this one.
       if (target.name === own.record.name) this.#sendRecord(to, own.record)
       return
     }
     this.#probedMs = clock.now()
     const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
-    // A prober that is not alive in this member's list must know, so that it can refute this or
-    // exit.
+    // If the sender is suspect, dead or replaced in this member's list, it gets that record, so
+    // that it can refute it or exit.
     const known = list.get(source.name)
     const tells = known !== undefined && (known.state !== 'alive' || known.generation > source.generation)
     if (tells) this.#gossiper.send(to, { type: 'member', record: known }, ack)
@@ -471,8 +483,8 @@ export class Swim {
   // Push/pull.
 
   /**
-   * Updates about this member come first: its generation must be final before it learns of other
-   * members, because it connects to them with that generation.
+   * Merges the records of a push/pull. Those about this member come first: its generation must be
+   * final before it learns of other members, because it connects to them with that generation.
    */
   #merge({ source, records }: PushPull): void {
     const { list, logger } = this.#context
@@ -503,15 +515,18 @@ export class Swim {
     }
   }
 
-  /** The name of the live member, or this one, that has the address or has responded there. */
+  /**
+   * The name of the live member, possibly this one, that has the seed's address or has responded
+   * there.
+   */
   #liveAt({ address, responder }: Seed): string | undefined {
     const members = [this.self(), ...this.#context.list.live()]
     return members.find((member) => member.address === address || member.name === responder)?.name
   }
 
   /**
-   * A member that was declared dead may only be unreachable. Members that left or whose pod was
-   * deleted are not contacted.
+   * Tries a push/pull with one random dead member, which may only have been unreachable. Members
+   * that left or whose pod was deleted are not contacted.
    */
   #announceToTheDead(): void {
     const dead = this.#context.list.all().filter((member) => member.state === 'dead' && !member.confirmedGone)

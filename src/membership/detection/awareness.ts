@@ -20,7 +20,7 @@ export class Awareness {
     this.score = Math.min(MAX_SCORE, Math.max(0, this.score + delta))
   }
 
-  /** A timer of this member was late by `lagMs`. */
+  /** Raises the score if the event loop has delayed a timer of this member by `lagMs`. */
   observeLag(lagMs: number): void {
     this.apply(Math.floor(Math.max(0, lagMs) / LAG_POINT_MS))
   }

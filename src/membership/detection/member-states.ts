@@ -1,9 +1,10 @@
 /**
  * Member states: what this member knows of all others, and how each update changes it.
  *
- * An update that replaces the known record (see record.ts) is stored, reported to the product and
- * passed on. Other updates are ignored. A suspect has a deadline, which further suspicions shorten.
- * An update about a newer process of a name ends the earlier process first.
+ * An update that replaces the known record (see record.ts) is stored, reported to
+ * `MembershipEvents` and passed on. Other updates are ignored. A suspect has a deadline, which
+ * further suspicions shorten. An update about a newer process of a name ends the earlier process
+ * first.
  *
  * A `dead` state that another member has concluded is treated as `suspect` if it comes from a
  * push/pull, or if the member is not suspected here or only since a moment ago. A live member can
@@ -27,12 +28,12 @@ export class MemberStates {
     this.#gossiper = gossiper
   }
 
-  /** This member and the live others. */
+  /** Number of live members, including this one. */
   get size(): number {
     return this.#context.list.live().length + 1
   }
 
-  /** An update about another member, from any source. */
+  /** Applies an update about another member if it is newer than the known record. */
   applyUpdate(record: MemberRecord): void {
     const { list, logger } = this.#context
     const known = list.get(record.name)
@@ -45,7 +46,8 @@ export class MemberStates {
     if (later > 0) {
       this.#adopt(record, isLive(known) ? this.#end(known) : known)
     } else if (later === 0) {
-      // The member stopped in order, and Kubernetes deleted its pod afterwards. It stays `left`.
+      // A member that has left stays in the state `left` when Kubernetes deletes its pod
+      // afterwards.
       const update: MemberRecord =
         record.confirmedGone && known.state === 'left' ? { ...known, confirmedGone: true } : record
       if (update.state === 'dead' && !update.confirmedGone && this.#wasNotHeard(known))
@@ -55,7 +57,10 @@ export class MemberStates {
     }
   }
 
-  /** An update from a push/pull with `source`. */
+  /**
+   * Applies an update from a push/pull with the member `source`. The death of a member that is live
+   * here counts only as a suspicion.
+   */
   applyPushPull(record: MemberRecord, source: string): void {
     const known = this.#context.list.get(record.name)
     const concluded = record.state === 'dead' && !record.confirmedGone
@@ -63,7 +68,7 @@ export class MemberStates {
     this.applyUpdate(isSuspicion ? { ...record, state: 'suspect', suspectedBy: source } : record)
   }
 
-  /** A probe of the member has failed. */
+  /** Suspects a member because a probe of it has failed. */
   suspect(target: MemberRecord): void {
     const { list, own } = this.#context
     const known = list.get(target.name)
@@ -72,7 +77,10 @@ export class MemberStates {
     this.#gossiper.promptly()
   }
 
-  /** Two members have found the port of the member closed. It can still refute its death. */
+  /**
+   * Declares a member dead without a suspicion, because two members have found its port closed. It
+   * can still refute its death.
+   */
   portClosed(target: MemberRecord): void {
     const { list, logger, own } = this.#context
     const known = list.get(target.name)
@@ -84,7 +92,7 @@ export class MemberStates {
     this.#gossiper.promptly()
   }
 
-  /** Declares suspects dead whose deadline has passed, and returns them. */
+  /** Declares the suspects dead whose deadline has passed, and returns them. */
   declareDead(): MemberRecord[] {
     const { clock, list, logger, own } = this.#context
     const nowMs = clock.now()
@@ -101,14 +109,17 @@ export class MemberStates {
     return declared
   }
 
-  /** This process was paused. The messages that it missed are no evidence against others. */
+  /**
+   * Gives all suspects more time after a pause of this process, which may have missed their
+   * refutations.
+   */
   extendDeadlines(): void {
     for (const suspicion of this.#suspicions.values()) suspicion.extendDeadline(this.#context.clock.now())
   }
 
   /**
-   * Ends the process `known`, because a newer one with the same name is known. The end itself need
-   * not be passed on.
+   * Marks the process `known` as dead, because a newer one has the same name. This is not gossiped,
+   * because the record of the newer process implies it.
    */
   #end(known: MemberRecord): MemberRecord {
     const ended: MemberRecord = { ...known, state: 'dead' }
@@ -131,7 +142,10 @@ export class MemberStates {
     if (previous === undefined || isReported(record, previous)) events.memberChanged(record, previous)
   }
 
-  /** Whether the member has had no chance to refute the suspicion, as far as is known here. */
+  /**
+   * Whether the member has had no chance to refute a suspicion: it is not suspected here, or only
+   * since a moment ago.
+   */
   #wasNotHeard(known: MemberRecord): boolean {
     return (
       known.state === 'alive' ||
@@ -145,7 +159,10 @@ export class MemberStates {
   }
 }
 
-/** Whether the difference is reported to the product. A mere refutation is not. */
+/**
+ * Whether the change from one record to the other causes a `memberChanged` event. A higher
+ * incarnation alone does not.
+ */
 function isReported(a: MemberRecord, b: MemberRecord): boolean {
   return (
     a.state !== b.state || a.address !== b.address || compareGenerations(a, b) !== 0 || !a.metaBytes.equals(b.metaBytes)

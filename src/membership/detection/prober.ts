@@ -44,7 +44,7 @@ interface Probe {
   readonly isUrgent: boolean
   relays: number
   nacks: number
-  /** Who has found the port closed. */
+  /** Which members have found the target's port closed: this one, a relay, or both. */
   readonly closedFor: Set<'self' | 'relay'>
   readonly timers: Timer[]
 }
@@ -75,14 +75,17 @@ export class Prober {
     this.#sequence = firstSequence
   }
 
-  /** Three times the slowest of the last 64 round trips, within its limits. */
+  /**
+   * The timeout for a direct ack: three times the slowest of the last 64 round trips, within fixed
+   * limits.
+   */
   get timeoutMs(): number {
     return Math.min(MAX_PROBE_TIMEOUT_MS, Math.max(MIN_PROBE_TIMEOUT_MS, 3 * Math.max(0, ...this.#roundTripsMs)))
   }
 
   /**
-   * Starts a probe of `target`, unless such a one is running. `urgent`: tries all ways at once,
-   * because there is evidence that the member is gone.
+   * Starts a probe of `target`, unless an equally urgent one is running. An `urgent` probe tries
+   * the direct and the indirect paths at once, because there is evidence that the member is gone.
    */
   probe(target: MemberRecord, urgent: boolean): void {
     for (const running of this.#probes.values())
@@ -108,7 +111,10 @@ export class Prober {
     else probe.timers.push(later(timeoutMs, () => this.#probeIndirectly(sequence, intervalMs - timeoutMs)))
   }
 
-  /** An ack for a probe of this member, or for one on behalf of another member. */
+  /**
+   * Handles an ack, which ends a probe of this member, or is passed on to the member that requested
+   * the ping.
+   */
   acked(ack: Ack): void {
     const { sequence, from } = ack
     const probe = this.#probes.get(sequence)

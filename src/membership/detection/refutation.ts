@@ -17,7 +17,7 @@ export class Refutation {
   readonly #context: Context
   readonly #gossiper: Gossiper
   #superseded = false
-  /** `declaredDead` was reported for incarnations up to this one. */
+  /** The highest incarnation for which the event `declaredDead` was reported, or `null`. */
   #declaredDeadIncarnation: number | null = null
   refutationsTotal = 0
 
@@ -26,7 +26,10 @@ export class Refutation {
     this.#gossiper = gossiper
   }
 
-  /** An update about this member's name. `joined`: whether this process has joined the cluster. */
+  /**
+   * Handles an update about this member's own name. `joined` tells whether this process has joined
+   * the cluster.
+   */
   onUpdate(update: MemberRecord, joined: boolean): void {
     const own = this.#context.own.record
     const later = compareGenerations(update, own)
@@ -36,7 +39,7 @@ export class Refutation {
     else if (isLive(update)) this.#spreadAgain()
   }
 
-  /** A newer process has replaced this one. Reported once. */
+  /** Reports, only once, that a newer process has replaced this one. */
   onReplaced(): void {
     if (this.#superseded) return
     this.#superseded = true
@@ -72,7 +75,10 @@ export class Refutation {
     events.declaredDead()
   }
 
-  /** Only if the update has stopped travelling, because old updates arrive in many copies. */
+  /**
+   * Gossips this member's record again, unless it is still queued. Outdated updates arrive in many
+   * copies, and each would restart the gossip.
+   */
   #spreadAgain(): void {
     const { record } = this.#context.own
     if (!this.#gossiper.spreads(record.name)) this.#gossiper.spread(record)

@@ -18,12 +18,11 @@ export class Suspicion {
   readonly #suspectedBy: string
   #isConfirmed: boolean
   /**
-   * The deadline is not earlier than this, so that the suspect has time to refute after a pause of
-   * this process.
+   * The earliest deadline after a pause of this process, so that the suspect has time to refute.
    */
   #notBeforeMs = 0
 
-  /** `members`: size of the cluster, including the suspect and this member. */
+  /** `members` is the size of the cluster, including the suspect and this member. */
   constructor(members: number, suspectedBy: string, nowMs: number) {
     this.#startMs = nowMs
     this.#shortestMs = SUSPICION_MULTIPLIER * Math.log10(Math.max(10, members)) * PROBE_INTERVAL_MS
@@ -31,21 +30,27 @@ export class Suspicion {
     this.#isConfirmed = members < MIN_MEMBERS_TO_CONFIRM
   }
 
-  /** Returns false if no confirmation is needed any more. The update is not passed on then. */
+  /**
+   * Records that another member also suspects the suspect, which shortens the deadline. Returns
+   * false if this changes nothing, so that the update need not be gossiped.
+   */
   confirm(suspectedBy: string): boolean {
     if (this.#isConfirmed || suspectedBy === this.#suspectedBy) return false
     this.#isConfirmed = true
     return true
   }
 
-  /** This process was paused, so missing responses are no evidence. */
+  /**
+   * Gives the suspect the shortest timeout again after a pause of this process, which may have
+   * missed its refutation.
+   */
   extendDeadline(nowMs: number): void {
     this.#notBeforeMs = nowMs + this.#shortestMs
   }
 
   /**
-   * Whether the suspect has not had enough time to hear of the suspicion and refute it. Half of the
-   * shortest time is enough for both.
+   * Whether the suspect has not yet had time to hear of the suspicion and refute it. Half of the
+   * shortest timeout is enough for both.
    */
   isTooYoung(nowMs: number): boolean {
     return nowMs - this.#startMs < this.#shortestMs / 2

@@ -25,10 +25,16 @@ export class Exchanger {
   readonly #clocks: PeerClocks
   readonly #merge: (state: PushPull) => void
   readonly #refused: (reason: string, from: Address) => void
-  /** The last member that has responded in the place of another one. It is logged once. */
+  /**
+   * The last member that responded at the address of another one, kept so that it is logged only
+   * once.
+   */
   #stranger = ''
 
-  /** `merge` gets the records of another member, `refused` the reason why a message is invalid. */
+  /**
+   * `merge` is called with the records of another member, and `refused` with the reason why a
+   * message is invalid.
+   */
   constructor(
     context: Context,
     clocks: PeerClocks,
@@ -46,7 +52,8 @@ export class Exchanger {
     exchanges.onExchange((message, from, respond) => {
       handleEvent(() => {
         const asked = this.#decode(message, from)
-        // The other member rejects this response, and so it learns of the difference, too.
+        // The sender has other unsharded databases. It rejects this response, and so learns of the
+        // mismatch too.
         if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
         else if (asked?.type === 'push-pull') {
           const isReceiver = asked.receiver === '' || asked.receiver === own.record.name
@@ -63,7 +70,7 @@ export class Exchanger {
 
   /**
    * Exchanges all records with a member. `done` gets the name of the member that responded, or
-   * undefined. `isPortClosed`: nothing listens at the address.
+   * undefined, and whether nothing listens at the address.
    */
   pushPull(to: Destination, done: (name: string | undefined, isPortClosed: boolean) => void): void {
     const state = this.#state(this.#context.list.all(), to.name)
@@ -73,13 +80,16 @@ export class Exchanger {
     })
   }
 
-  /** Sends `bytes` to a member and back. `done` gets whether they have returned in time. */
+  /** Has a member send back a message of `bytes`. `done` gets whether it has returned in time. */
   echo(target: Member, bytes: number, done: (hasReturned: boolean) => void): void {
     const echo: ExchangeMessage = { type: 'echo', target, padding: Buffer.alloc(bytes) }
     this.#exchange(target.address, echo, EXCHANGE_TIMEOUT_MS, (response) => done(response?.type === 'echo'))
   }
 
-  /** Asks for the protocol versions at an address. A response with other versions is refused. */
+  /**
+   * Asks the member at an address for its protocol versions. If they are incompatible, decoding the
+   * response reports the mismatch.
+   */
   checkVersion(to: Address): void {
     const { codec, exchanges, own, handleEvent } = this.#context
     const check = codec.encodeVersionCheck({ type: 'ping', sequence: 0, target: own.record, source: own.record })
@@ -89,7 +99,7 @@ export class Exchanger {
   }
 
   /**
-   * Calls `done` with the ack if this process of the target responds in time, or with `closed` if
+   * Pings a process over TCP. Calls `done` with the ack if it responds in time, or with `closed` if
    * nothing listens at its address. Otherwise `done` is not called.
    */
   ping(target: MemberIdentity, to: Address, timeoutMs: number, done: (result: Ack | 'closed') => void): void {
@@ -101,7 +111,8 @@ export class Exchanger {
         if (error instanceof RefusedError) done('closed')
         else if (response?.type === 'ack' && isSameMember(response.from, target)) done(response)
         else if (response?.type === 'push-pull') this.#mergeFrom({ address: to, name: target.name }, response)
-        // The kernel closes the sockets of a process one by one, and may have accepted this one.
+        // Retry a broken connection. The kernel closes the sockets of a dead process one by one,
+        // and may have accepted this one before it closed the port.
         else if (left > 1 && clock.now() + 2 * PING_RETRY_MS < untilMs) later(PING_RETRY_MS, () => attempt(left - 1))
       })
     }

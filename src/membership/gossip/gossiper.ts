@@ -22,19 +22,19 @@ export class Gossiper {
     this.#context = context
   }
 
-  /** Whether an update about this member is still being sent. */
+  /** Whether an update about the member `name` is still queued for gossip. */
   spreads(name: string): boolean {
     return this.#update.has(name)
   }
 
-  /** Replaces the update about a member. */
+  /** Queues a member's record for gossip, in place of any earlier update about that member. */
   spread(record: MemberRecord): void {
     this.#update.put(record.name, encodeMessage({ type: 'member', record }))
   }
 
   /**
-   * Sends the messages in this order, with as many updates as fit. Messages that do not fit into
-   * one packet get one each.
+   * Sends the messages in this order, and fills the packet with queued updates. Messages that do
+   * not fit into one packet are split over several.
    */
   send(to: Destination, ...messages: readonly GossipMessage[]): void {
     const { codec, list, packets } = this.#context
@@ -59,7 +59,9 @@ export class Gossiper {
     }
   }
 
-  /** Starts an extra round now, or as soon as the last one is long enough ago. */
+  /**
+   * Starts an extra gossip round, at the earliest `PROMPT_GOSSIP_INTERVAL_MS` after the last one.
+   */
   promptly(): void {
     const { clock, later } = this.#context
     if (this.#promptDue) return

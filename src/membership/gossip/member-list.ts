@@ -12,7 +12,7 @@ import { isLive } from '../../model/member-state.ts'
 import type { MemberRecord } from '../record.ts'
 import { MAX_PUSH_PULL_MEMBERS } from '../wire/codec.ts'
 
-/** A push/pull also contains the sender itself. */
+/** One less than the limit of a push/pull, which also has the record of its sender. */
 const MAX_OTHERS = MAX_PUSH_PULL_MEMBERS - 1
 
 export class MemberList {
@@ -34,7 +34,7 @@ export class MemberList {
     return [...this.#records.values()]
   }
 
-  /** Members in the states alive and suspect. Returns the internal array. */
+  /** The members in the states alive and suspect. The array is cached and must not be modified. */
   live(): readonly MemberRecord[] {
     this.#live ??= this.all().filter(isLive)
     return this.#live
@@ -46,8 +46,8 @@ export class MemberList {
   }
 
   /**
-   * Removes a member that is not live if the list is full. Returns false if all 4095 are live. O(n)
-   * if the list is full.
+   * Makes room in a full list by removing a member that is not live. Returns false if all 4095 are
+   * live. O(n) if the list is full.
    */
   makeRoom(): boolean {
     if (this.#records.size < MAX_OTHERS) return true

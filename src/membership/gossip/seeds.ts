@@ -16,26 +16,32 @@ import type { Destination } from '../record.ts'
 
 export interface Seed {
   readonly address: Address
-  /** The member that the seed admits. `undefined`: any. */
+  /** The name of the only member that may join through this seed. `undefined` admits any member. */
   name: string | undefined
-  /** The name of that member, once it has responded. A host name is no member's address. */
+  /**
+   * The name of the member that has responded at this seed. It identifies the member if the seed is
+   * a host name, which differs from the member's own address.
+   */
   responder?: string
   attempts: number
   dueMs: number
-  /** A contact is in progress. */
+  /** Whether a push/pull with this seed is in progress. */
   busy: boolean
 }
 
 export class Seeds {
   readonly #random: Random
-  /** By the name and the address that were given. */
+  /** The seeds, by their configured name and address. */
   #seeds = new Map<string, Seed>()
 
   constructor(random: Random) {
     this.#random = random
   }
 
-  /** Seeds that were in the list before keep their back-off and their member. */
+  /**
+   * Replaces the list of seeds. Those that were in the list before keep their backoff and their
+   * member.
+   */
   replace(destinations: readonly Destination[], nowMs: number): void {
     const seeds = new Map<string, Seed>()
     for (const { name, address } of destinations.slice(0, MAX_SEEDS)) {
@@ -63,7 +69,10 @@ export class Seeds {
     return due
   }
 
-  /** A contact has ended. `name` is the member that responded. */
+  /**
+   * Ends a contact with the seed, and plans the next one. `name` is the member that responded, if
+   * any.
+   */
   tried(seed: Seed, name: string | undefined, joined: boolean, nowMs: number): void {
     seed.busy = false
     seed.name ??= name

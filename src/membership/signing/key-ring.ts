@@ -19,11 +19,14 @@ export const CODE_BYTES = 16
 export type Purpose = 'packet' | 'request' | 'response'
 
 export class KeyRing {
-  /** False while messages of members without keys must be accepted. */
+  /**
+   * Whether messages without a valid signature are rejected. False while members without keys must
+   * be accepted.
+   */
   verifies: boolean
   #keys: readonly Buffer[]
 
-  /** Without keys, nothing is signed, and `verifies` must be false. */
+  /** With `null` for the keys, nothing is signed, and `verifies` must be false. */
   constructor(keys: SecretKeys | null, verifies: boolean) {
     this.#keys = keys?.bytes() ?? []
     this.verifies = verifies
@@ -38,13 +41,15 @@ export class KeyRing {
     this.#keys = keys.bytes()
   }
 
-  /** Returns no bytes without keys. */
+  /** Returns the signature of the message with the first key, or no bytes if there are no keys. */
   sign(purpose: Purpose, message: Buffer, context: Buffer = NO_BYTES): Buffer {
     const key = this.#keys[0]
     return key === undefined ? NO_BYTES : codeOf(key, purpose, message, context)
   }
 
-  /** Compares in constant time. Computes one hash for each key until one matches. */
+  /**
+   * Whether `code` is the signature of the message with any of the keys. Compares in constant time.
+   */
   accepts(purpose: Purpose, message: Buffer, code: Buffer, context: Buffer = NO_BYTES): boolean {
     return (
       code.length === CODE_BYTES &&
@@ -54,7 +59,8 @@ export class KeyRing {
 }
 
 function codeOf(key: Buffer, purpose: Purpose, message: Buffer, context: Buffer): Buffer {
-  // The context of each purpose has a fixed length, so that different inputs cannot be equal.
+  // The context has a fixed length for each purpose, so that different inputs cannot concatenate to
+  // the same bytes.
   return createHmac('sha256', key)
     .update(`${purpose}\0`)
     .update(context)

@@ -36,14 +36,14 @@ export class SignedExchanges implements ExchangeTransport {
   }
 
   /**
-   * Requests and responses without a valid code. They are dropped, or accepted if the key ring does
-   * not verify.
+   * Number of requests and responses without a valid signature. They are dropped, or accepted if
+   * the key ring does not verify.
    */
   get unsignedTotal(): number {
     return this.#unsignedTotal
   }
 
-  /** Whether a response was rejected within the last 15 s. */
+  /** Whether a response was rejected for its signature within the last 15 s. */
   get keysDiffer(): boolean {
     return this.#clock.now() - this.#rejectedMs < DISAGREEMENT_MS
   }
@@ -57,7 +57,8 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const { content, proven } = this.#open('response', signed, code)
-      // An empty response is a rejection, also for a member without keys.
+      // An empty response means that the peer has rejected the request, so it fails even if this
+      // member does not verify.
       if (proven || (!this.#ring.verifies && content.length > 0)) done(null, content)
       else {
         this.#rejectedMs = this.#clock.now()
@@ -74,7 +75,8 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const message = proven ? content.subarray(0, Math.max(0, content.length - NONCE_BYTES)) : content
-      // A sender without keys has sent no code and ignores ours.
+      // A sender without keys has not signed its request, and ignores the signature of the
+      // response.
       const asked = proven ? signed.subarray(content.length) : Buffer.alloc(CODE_BYTES)
       handle(message, from, (response) =>
         respond(Buffer.concat([response, this.#ring.sign('response', response, asked)])),
@@ -82,7 +84,10 @@ export class SignedExchanges implements ExchangeTransport {
     })
   }
 
-  /** Returns the message, or everything if the code is not valid. */
+  /**
+   * Verifies and removes the signature. If it is not valid, `proven` is false and `content` has all
+   * the bytes.
+   */
   #open(
     purpose: 'request' | 'response',
     signed: Buffer,

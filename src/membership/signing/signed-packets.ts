@@ -26,8 +26,8 @@ export class SignedPackets implements PacketTransport {
   }
 
   /**
-   * Packets without a valid code. They are dropped, or accepted if the key ring does not verify. 0
-   * without keys.
+   * Number of packets without a valid signature. They are dropped, or accepted if the key ring does
+   * not verify. 0 without keys.
    */
   get unsignedTotal(): number {
     return this.#unsignedTotal

@@ -42,7 +42,10 @@ export interface Ack {
   readonly type: 'ack'
   readonly sequence: number
   readonly from: MemberIdentity
-  /** Missing from members whose clock has not settled, and from relays. */
+  /**
+   * The clocks of the responding member. Absent from a relayed ack, and until the member knows its
+   * time.
+   */
   readonly clock?: AckClock
 }
 
@@ -70,10 +73,13 @@ const MAGIC = 0x4a44
 const HIGHEST_VERSION = 255
 const CLUSTER_BYTES = 8
 const SHARDING_AT = CLUSTER_BYTES - 2
-/** Head, receiver and count of a packet. The rest of `maxPacketBytes` is for messages. */
+/**
+ * The size of the head, the receiver and the count in a packet. The rest of `maxPacketBytes` is for
+ * messages.
+ */
 export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 4 + 1
 
-/** The clocks follow: clock u48, wall clock u48. */
+/** A flag of an ack: the cluster time and the wall clock follow, as u48 each. */
 const FLAG_CLOCK = 1
 const FLAG_SETTLED = 2
 const MAX_TIME_MS = 2 ** 48 - 1
@@ -94,7 +100,7 @@ const ack: Layout<Omit<Ack, 'type'>> = {
   },
 }
 
-/** A record in the bytes of a field. */
+/** The layout of a member record that is encoded inside the bytes of `field`. */
 function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
   return {
     write: (writer, record) => field.write(writer, encodeRecord(record)),
@@ -115,14 +121,17 @@ const TYPE_BY_NUMBER = new Map<number, MessageType>(
 const BODIES = {
   /** Only the process `target` responds with an ack. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
-  /** A relay sends a nack if it has no response after `nackAfterMs`, or finds the port closed. */
+  /**
+   * Asks a relay to ping `target`. The relay sends a nack if it has no response after
+   * `nackAfterMs`, or finds the port closed.
+   */
   'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16, triesPort: bool }),
   ack,
   nack: struct({ sequence: u32, isPortClosed: bool }),
   member: struct({ record: recordIn(rest) }),
-  /** Only the member `receiver` merges the records. Empty: any member does. */
+  /** Only the member `receiver` merges the records. If `receiver` is empty, any member does. */
   'push-pull': struct({ source: identity, receiver: text, records: list(recordCount, recordIn(shortBlock)) }),
-  /** The process `target` sends it back unchanged. */
+  /** The process `target` sends the message back unchanged. */
   echo: struct({ target: identity, padding: shortBlock }),
 } satisfies Record<MessageType, unknown>
 
@@ -134,14 +143,14 @@ export class Codec {
     this.#cluster.writeUInt16BE(this.#cluster.readUInt16BE(SHARDING_AT) ^ unshardedDatabases, SHARDING_AT)
   }
 
-  /** `messages` come from `encodeMessage`. At most 255. A reply needs no `receiver`. */
+  /** Builds a packet of at most 255 results of `encodeMessage`. A response needs no `receiver`. */
   encodePacket(messages: readonly Buffer[], receiver: string = ''): Buffer {
     const writer = this.#head().u32(crc32(receiver)).u8(messages.length)
     for (const message of messages) writer.raw(message)
     return writer.toBuffer()
   }
 
-  /** A packet for another member than `self` is rejected. */
+  /** Decodes a packet, and rejects it if it is meant for another member than `self`. */
   decodePacket(packet: Buffer, self: string): Decoded<GossipMessage[]> {
     const decoded = this.#decode(packet, (reader) => {
       const receiver = reader.u32()
@@ -157,18 +166,23 @@ export class Codec {
     return decoded.value === null ? { ok: false, reason: 'misdirected' } : { ok: true, value: decoded.value }
   }
 
-  /** A push/pull leaves out its last records above 4096 records or 4 MiB. */
+  /**
+   * Encodes a message for TCP. A push/pull leaves out its last records above 4096 records or 4 MiB.
+   */
   encodeExchange(message: ExchangeMessage): Buffer {
     const body = encodeBody(message.type === 'push-pull' ? withinLimits(message) : message)
     return this.#head().u8(MessageType[message.type]).block(body).toBuffer()
   }
 
-  /** A ping that claims all protocol versions. The head of its response has the peer's versions. */
+  /**
+   * Encodes a ping that claims all protocol versions, so that any peer responds. The head of the
+   * response has the peer's versions.
+   */
   encodeVersionCheck(ping: Ping): Buffer {
     return this.#head(0, HIGHEST_VERSION).u8(MessageType.ping).block(encodeBody(ping)).toBuffer()
   }
 
-  /** The value is null for an exchange of an unknown type. */
+  /** Decodes a message from TCP. The value is null for an unknown type. */
   decodeExchange(message: Buffer): Decoded<ExchangeMessage | null> {
     return this.#decode(message, (reader) => {
       if (message.length > MAX_EXCHANGE_BYTES) throw new MalformedError('the message is over the limit')
@@ -200,7 +214,7 @@ export class Codec {
   }
 }
 
-/** One message with its type and length, for a packet. */
+/** Encodes one message with its type and length, for `encodePacket`. */
 export function encodeMessage(message: GossipMessage): Buffer {
   const body = encodeBody(message)
   return new ByteWriter(body.length + 3).u8(MessageType[message.type]).u16(body.length).raw(body).view()
@@ -212,7 +226,7 @@ function encodeBody(message: AnyMessage): Buffer {
   return encode(BODIES[message.type] as Layout<unknown>, message)
 }
 
-/** Null for unknown types. */
+/** Decodes the body of a message with the type `number`. Returns null for an unknown type. */
 function decodeBody(number: number, body: Buffer): AnyMessage | null {
   const type = TYPE_BY_NUMBER.get(number)
   return type === undefined ? null : ({ type, ...BODIES[type].read(new ByteReader(body)) } as AnyMessage)
@@ -227,7 +241,7 @@ function withinLimits(message: PushPull): PushPull {
   return { ...message, records: message.records.slice(0, MAX_PUSH_PULL_MEMBERS).filter(fits) }
 }
 
-/** The clock of a machine may have any value. */
+/** Clamps a time to 48 bits, because the clock of a machine may have any value. */
 function bounded(ms: number): number {
   return Math.min(Math.max(Math.floor(ms), 0), MAX_TIME_MS)
 }

@@ -11,7 +11,10 @@ import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
 import { MAX_ORDINAL, type MemberRecord } from '../record.ts'
 
 export const MAX_NAME_BYTES = 128
-/** Limit for fields of later versions. The largest record still fits into a packet. */
+/**
+ * Limit for the fields that later versions append to a record, so that the largest record still
+ * fits into a packet.
+ */
 const MAX_EXTRA_BYTES = 256
 
 /** The index is the number on the wire, so new states must be added at the end. */
@@ -24,7 +27,7 @@ const FLAG_WITHDRAWN = 8
 
 export const name = checked(text, 'a name', (value) => value !== '' && Buffer.byteLength(value) <= MAX_NAME_BYTES)
 export const ordinal = checked(u48, 'a generation or incarnation', (value) => value < MAX_ORDINAL)
-/** Bytes after a 16-bit length. */
+/** The layout of bytes after a 16-bit length. */
 export const shortBlock: Layout<Buffer> = {
   write: (writer, bytes) => writer.u16(bytes.length).raw(bytes),
   read: (reader) => reader.raw(reader.u16()),
@@ -82,7 +85,7 @@ export function encodeRecord(record: MemberRecord): Buffer {
   return encode(RECORD, record)
 }
 
-/** Throws `MalformedError`. The result does not refer to `bytes`. */
+/** Throws a `MalformedError` if the bytes are invalid. The result shares no memory with `bytes`. */
 export function decodeRecord(bytes: Buffer): MemberRecord {
   const record = decode(RECORD, bytes)
   const { flags, ...meta } = decode(META, record.metaBytes)
