@@ -10,10 +10,10 @@
  * messages.
  *
  * A call fails with `unreachable` if it was certainly not sent, `lost` if it may have arrived
- * (broken connection or timeout), `busy` if too much is queued for the member, and `refused` if the
- * receiver does not know the kind or cannot read the body. A body that exceeds a message fails with
- * `too large` before it is sent, and a response with `response too large` after the request was
- * executed. Other calls on the connection are not affected.
+ * (broken connection or timeout), `busy` if too much is queued for the member (backpressure), and
+ * `refused` if the receiver does not know the kind or cannot read the body. A body that exceeds a
+ * message fails with `too large` before it is sent, and a response with `response too large` after
+ * the request was executed. Other calls on the connection are not affected.
  */
 
 import assert from 'node:assert/strict'
@@ -26,38 +26,41 @@ import { MAX_MESSAGE_BYTES } from './transport.ts'
 
 export type CallFailure = 'unreachable' | 'lost' | 'busy' | 'refused' | 'too large' | 'response too large'
 /**
- * Called once, in a later turn unless the call fails with `unreachable`, `busy` or `too large`. The
- * body is valid until the function returns. If it throws a `MalformedError`, it is called again
- * with `lost`.
+ * The callback of a call. It is called once, in a later turn unless the call fails with
+ * `unreachable`, `busy` or `too large`. The body is valid until the callback returns. If the
+ * callback throws a `MalformedError`, it is called again with `lost`.
  */
 export type CallDone = (failure: CallFailure | null, body: Buffer | null) => void
 /**
- * `respond` is `null` for a notification. Otherwise it must be called once, or the call times out.
- * It copies the response. The handler may keep `body`, which is a view of the received message.
+ * Handles a call or a notification. `respond` is `null` for a notification. Otherwise the handler
+ * must call it once, or the call times out. `respond` copies the response. The handler may keep
+ * `body`, which is a view of the received message.
  */
 export type CallHandler = (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void
 
-/** What an item of a message is. */
+/**
+ * The type of an item in a message: a notification, a call, or one of the three answers to a call.
+ */
 const Shape = { Notification: 0, Call: 1, Response: 2, Refused: 3, ResponseTooLarge: 4 } as const
 type Shape = (typeof Shape)[keyof typeof Shape]
 
 const HEADER_BYTES = 10
 const MAX_BODY_BYTES = MAX_MESSAGE_BYTES - HEADER_BYTES
 
-/** A message of this size is sent before the end of the turn. */
+/** A message that would grow beyond this size is sent before the end of the turn. */
 const FLUSH_BYTES = 1024 * 1024
 /** Limit for the bytes queued for one member. Further calls fail with `busy`. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024
 const OUTBOX_BYTES = 4096
 /**
- * An accepted connection is closed if a batch on it has no response for so long. Keepalive pings
- * close a dialled connection within the same time (grpc.ts).
+ * An incoming connection is closed if a batch that was sent on it has no response for this time.
+ * Keepalive pings close an outgoing connection within the same time (grpc.ts).
  */
 const SILENT_MS = 3000
 
 interface Pending {
   readonly done: CallDone
-  /** In ms of the clock. */
+  /** When the call times out, in monotonic ms. */
   readonly deadlineMs: number
 }
 
@@ -72,7 +75,7 @@ export class Calls implements LinkUser {
   readonly #logger: Logger
   readonly #handlers = new Map<number, CallHandler>()
   readonly #outboxes = new Map<string, Outbox>()
-  /** By member: the connections that it has opened. */
+  /** The incoming connections of each member, by its name. */
   readonly #accepted = new Map<string, Set<Outbox>>()
   readonly #openers: ((peer: PeerIdentity) => void)[] = []
   #sentTotal = 0
@@ -84,13 +87,13 @@ export class Calls implements LinkUser {
     this.#logger = logger
   }
 
-  /** `kind` is a `CallKind` that has no handler yet. */
+  /** Registers the handler for a `CallKind`, which must have none yet. */
   handle(kind: number, handler: CallHandler): void {
     assert(!this.#handlers.has(kind), `call kind ${kind} has a handler already`)
     this.#handlers.set(kind, handler)
   }
 
-  /** `listener` is called whenever a connection to a member opens. */
+  /** Adds a listener that is called whenever an outgoing connection to a member opens. */
   onOpen(listener: (peer: PeerIdentity) => void): void {
     this.#openers.push(listener)
   }
@@ -104,14 +107,14 @@ export class Calls implements LinkUser {
     return this.#accepted.has(name)
   }
 
-  /** The generation of the connected process. */
+  /** The generation of the member's process that this member has an outgoing connection to. */
   identityOf(name: string): number | undefined {
     return this.#outboxes.get(name)?.peer.generation
   }
 
   /**
-   * Copies the body before it returns. `now`: sends it immediately with everything that waits for
-   * the end of the turn.
+   * Sends a request to a member, and copies the body before it returns. With `now`, the request and
+   * everything queued before it are sent at once instead of at the end of the turn.
    */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
     const dialled = this.#outboxes.get(name)
@@ -128,7 +131,10 @@ export class Calls implements LinkUser {
     if (now) outbox.flush()
   }
 
-  /** An accepted connection to the same process with responses to send, or else `dialled`. */
+  /**
+   * Chooses the connection for a batch: an incoming one from the same process that has responses to
+   * send anyway, or else the outgoing one, `dialled`.
+   */
   #responding(dialled: Outbox): Outbox {
     const { name, generation } = dialled.peer
     for (const outbox of this.#accepted.get(name) ?? [])
@@ -136,7 +142,7 @@ export class Calls implements LinkUser {
     return dialled
   }
 
-  /** Best effort. Lost without a connection. */
+  /** Sends a notification, which gets no response. It is dropped if there is no connection. */
   tell(name: string, kind: number, body: Buffer): void {
     if (body.length > MAX_BODY_BYTES)
       this.#logger.warn({ peer: name, kind, bytes: body.length }, 'message to a member is too long')
@@ -156,7 +162,8 @@ export class Calls implements LinkUser {
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
-        // The member may be dead, and its connections may still look open.
+        // Calls on the member's incoming connections fail too, because it may be dead while these
+        // still look open.
         for (const accepted of this.#accepted.get(link.peer.name) ?? []) accepted.abandonCalls()
       },
     }
@@ -226,7 +233,10 @@ class Outbox {
   readonly #sent: () => void
   readonly #writer = new ByteWriter(OUTBOX_BYTES)
   readonly #pending = new Map<number, Pending>()
-  /** One timer serves all calls. It may belong to a call that has its response by now. */
+  /**
+   * One timer serves the deadlines of all calls. It may be set for a call that has its response by
+   * now.
+   */
   #timer: Timer | null = null
   #timerMs = Number.POSITIVE_INFINITY
   #nextNumber = 1
@@ -276,7 +286,7 @@ class Outbox {
   }
 
   #expire(plannedMs: number): void {
-    // Timers may fire a little early.
+    // Timers may fire a little early, so the planned time counts as reached.
     const dueMs = Math.max(plannedMs, this.#clock.now())
     this.#timerMs = Number.POSITIVE_INFINITY
     for (const [number, { done, deadlineMs }] of [...this.#pending]) {
@@ -299,7 +309,7 @@ class Outbox {
     this.put(kind, Shape.ResponseTooLarge, number, NO_BYTES)
   }
 
-  /** The body must fit into a message. */
+  /** Appends an item to the message of this turn. The body must not exceed `MAX_BODY_BYTES`. */
   put(kind: number, shape: Shape, number: number, body: Buffer): void {
     if (this.#closed) return
     if (this.#writer.length > 0 && this.#writer.length + HEADER_BYTES + body.length > FLUSH_BYTES) this.flush()
@@ -336,7 +346,7 @@ class Outbox {
     this.#link.close()
   }
 
-  /** The connection broke: all pending calls fail with `lost`. Returns their number. */
+  /** Fails all pending calls with `lost`, because the connection broke. Returns their number. */
   fail(): number {
     this.#closed = true
     const waiting = [...this.#pending.values()]

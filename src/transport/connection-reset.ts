@@ -8,15 +8,21 @@
 import type { Http2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 
-/** Does nothing if the connection is closing already. A reset would fail and leave it open. */
+/**
+ * Ends the session's connection with a TCP reset. Does nothing if it is closing already, because
+ * the reset would fail and leave it open.
+ */
 export function reset(session: Http2Session): void {
   if (session.destroyed || !session.socket?.writable) return
-  // A TLS socket cannot be reset, and has no public way to its TCP socket.
+  // A TLS socket cannot be reset, and only its private `_parent` leads to the TCP socket.
   const tcp = (session.socket as { readonly _parent?: Socket | null })._parent ?? session.socket
   if (tcp.writable) tcp.resetAndDestroy()
 }
 
-/** grpc-js has no option for this, and no event of a session comes before its socket is closed. */
+/**
+ * Makes the session end with a TCP reset. `destroy` is wrapped because grpc-js has no option for
+ * this, and a session emits no event before its socket is closed.
+ */
 export function resetAtEnd(session: Http2Session): void {
   const destroy = session.destroy.bind(session)
   session.destroy = (error, code) => {

@@ -12,12 +12,19 @@ import type { Duplex } from 'node:stream'
 import { garbage } from '../lib/garbage.ts'
 
 const HEADER_BYTES = 5
-/** Smaller messages are left to the collector. Node may cut their buffers from a shared one. */
+/**
+ * The buffers of smaller messages are left to the garbage collector, because Node may cut them from
+ * a shared pool.
+ */
 const MIN_BYTES = 32 * 1024
 
 type Written = (error?: Error | null) => void
 
-/** gRPC must listen to the stream by the end of the running code, because this starts its flow. */
+/**
+ * Frees the stream's large buffers as soon as gRPC has used them. This adds a `data` listener,
+ * which starts the flow, so gRPC must add its own before the current code returns to the event
+ * loop.
+ */
 export function discardUsedBuffers(stream: Duplex): void {
   discardSent(stream)
   discardReceived(stream)
@@ -36,7 +43,10 @@ function discardSent(stream: Duplex): void {
   }) as Duplex['write']
 }
 
-/** gRPC copies the chunks of a frame as soon as it has the last one. */
+/**
+ * Frees the received chunks of a frame when the frame is complete, because gRPC has then copied
+ * them.
+ */
 function discardReceived(stream: Duplex): void {
   const collected = new Set<ArrayBufferLike>()
   let headerBytes = 0
@@ -56,7 +66,8 @@ function discardReceived(stream: Duplex): void {
       at += bytes
       missingBytes -= bytes
       if (missingBytes > 0 || collected.size === 0) continue
-      // The current buffer may have the start of the next frame.
+      // The buffer of the current chunk is kept, because it may also have the start of the next
+      // frame.
       for (const buffer of collected) if (buffer !== chunk.buffer && collected.delete(buffer)) garbage.discard(buffer)
     }
   })

@@ -49,29 +49,31 @@ import { UntrustedConnections, type UntrustedLimits } from './untrusted-connecti
 const STREAM_STARTS = 'http2.server.stream.start'
 const STREAM_DIALLED = 'http2.client.stream.created'
 const WINDOW_BYTES = 4 * 1024 * 1024
-/** The largest header before a payload. */
+/** The largest protobuf header before a payload: the tag and a length of up to five bytes. */
 const HEADER_BYTES = 6
 /**
- * Longer messages are copied to reused memory. For shorter ones, that would keep more memory than
- * it saves.
+ * Messages of at least this size are copied to pooled memory. For shorter ones, the pool would hold
+ * more memory than it saves.
  */
 const MIN_POOLED_BYTES = 2048
 
 /**
- * Time between the ends of the connections to a member that has left. Each one takes grpc-js some
- * ms of CPU time, and requests should not wait for all of them and for the new view at once.
+ * The connections to a member that has left are closed this far apart. Closing one costs grpc-js
+ * some ms of CPU time, and requests should not wait for all of them and for the new cluster view at
+ * once.
  */
 const HANG_UP_MS = 100
 
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.keepalive_time_ms': 1500,
-  // A longer pause of a member breaks its streams, and writes in flight have an unknown outcome.
+  // If a member pauses for longer than this, its streams break, and writes in flight have an
+  // unknown outcome.
   'grpc.keepalive_timeout_ms': 1500,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
   'grpc.use_local_subchannel_pool': 1,
-  // Nothing reads these statistics, which cost each message a `Date`.
+  // Nothing reads the channelz statistics, which allocate a `Date` for each message.
   'grpc.enable_channelz': 0,
   // The variable `http_proxy` would otherwise route streams through a proxy.
   'grpc.enable_http_proxy': 0,
@@ -80,27 +82,34 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc-node.flow_control_window': WINDOW_BYTES,
 }
 
-/** The member that has dialled replaces a broken stream. Pings of the other one only free it. */
+/**
+ * The accepting side pings rarely. Its pings only free a broken stream, which the dialling side
+ * notices and replaces.
+ */
 const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepalive_time_ms': 10_000 }
 
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
 /**
- * Called once when a stream is over. `broken`: it was not closed here. `left`: it was closed
- * because the other member has left.
+ * Called once when a stream has ended. The cause is `broken` if this member did not close it,
+ * `left` if it closed it because the other member has left, and `closed` otherwise.
  */
 type Release = (cause: 'broken' | 'closed' | 'left') => void
 
 const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
 
-// Called for the streams of all HTTP/2 clients of the process.
+// Hooks into the outgoing streams between members. The callback sees the streams of all HTTP/2
+// clients of the process, so it selects them by path.
 subscribe(STREAM_DIALLED, (message) => {
   const { stream, headers } = message as { readonly stream: ClientHttp2Stream; readonly headers: OutgoingHttpHeaders }
   if (CHANNELS.some((channel) => METHODS[channel].path === headers[':path'])) discardUsedBuffers(stream)
   if (headers[':path'] === METHODS.request.path && stream.session !== undefined) resetAtEnd(stream.session)
 })
 
-/** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 2,700. */
+/**
+ * The limits for a connection before its handshake. HTTP/2 needs about 400 bytes before the first
+ * message, and the largest handshake 2,700 bytes.
+ */
 const UNTRUSTED_LIMITS: UntrustedLimits = {
   maxConnections: 64,
   maxBytes: 64 * 4096,
@@ -114,7 +123,7 @@ const TLS_HANDSHAKE = 0x16
 /** An incoming connection. */
 interface Connection {
   readonly socket: Socket
-  /** Known from the first stream on. */
+  /** The HTTP/2 session of the connection. `null` until its first stream arrives. */
   session: ServerHttp2Session | null
 }
 
@@ -122,14 +131,17 @@ export class GrpcStreams implements StreamTransport {
   readonly #server = new grpc.Server(SERVER_OPTIONS)
   readonly #listener: Server
   readonly #untrusted: UntrustedConnections
-  /** By the remote address as gRPC reports it. */
+  /** The incoming connections, by their remote address as gRPC reports it. */
   readonly #connections = new Map<string, Connection>()
   readonly #open = new Set<MessageStream>()
   readonly #security: StreamSecurity
   readonly #tls: TlsServer
-  /** Addresses where the last attempt with TLS failed. Unused if TLS is required. */
+  /**
+   * The addresses that are dialled without TLS, because the last attempt with TLS failed. Unused if
+   * TLS is required.
+   */
   readonly #plaintext = new Set<Address>()
-  /** Each ends the connection of a dialled stream that is closed. */
+  /** The delayed closings of connections to members that have left. One runs every `HANG_UP_MS`. */
   readonly #hangUps: (() => void)[] = []
   readonly #hangUpLater: () => void
   #accept: AcceptStream | null = null
@@ -172,7 +184,7 @@ export class GrpcStreams implements StreamTransport {
     this.#accept = accept
   }
 
-  /** Resolves with the port. 0 selects a free one. */
+  /** Starts to listen, and resolves with the port. Port 0 selects a free one. */
   async listen(host: string, port: number): Promise<number> {
     this.#listener.listen({ host, port })
     await once(this.#listener, 'listening')
@@ -203,7 +215,8 @@ export class GrpcStreams implements StreamTransport {
       isConnected = true
     })
     const stream = this.#track(call, handlers, (cause) => {
-      // A stream that is still connecting or has queued messages would send them while it waits.
+      // Only a connected, drained stream may be closed later. Any other would still send its
+      // messages in the meantime.
       const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
       if (cause === 'broken') client.close()
       else if (cause === 'closed' || !mayWait) hangUp()
@@ -224,7 +237,10 @@ export class GrpcStreams implements StreamTransport {
     this.#server.forceShutdown()
   }
 
-  /** Without a response, the next attempt uses plaintext instead of TLS, or the other way round. */
+  /**
+   * If the call fails without a response, switches the next attempt at this address between TLS and
+   * plaintext.
+   */
   #chooseNext(call: Duplex, to: Address, wasSecure: boolean): void {
     const failed = (): void => {
       if (wasSecure) this.#plaintext.add(to)
@@ -241,12 +257,13 @@ export class GrpcStreams implements StreamTransport {
     if (session === undefined || session.destroyed || session.socket.localPort !== this.#port) return
     const connection = this.#connections.get(nameOf(session.socket))
     if (connection === undefined) return
-    // Members do not compress. A few compressed bytes of somebody else could become the largest
-    // message.
+    // Compression is disabled. Members do not use it, and a few compressed bytes from a stranger
+    // could expand to the largest message.
     headers['grpc-encoding'] = 'identity'
     if (connection.session !== null) return
     connection.session = session
-    // gRPC listens to the stream by then. The first listener starts its flow.
+    // The stream is watched only after gRPC has added its listeners, because the first `data`
+    // listener starts the flow.
     session.on('stream', (opened: ServerHttp2Stream) => this.#watch(opened, connection.socket))
   }
 
@@ -264,7 +281,7 @@ export class GrpcStreams implements StreamTransport {
     const { socket, session = null } = this.#connections.get(name) ?? {}
     if (socket === undefined || session === null || session.destroyed) return
     this.#untrusted.trust(socket)
-    // For the connection and its streams.
+    // A trusted peer gets the large flow-control window, for the connection and for its streams.
     session.setLocalWindowSize(WINDOW_BYTES)
     session.settings({ initialWindowSize: WINDOW_BYTES })
   }
@@ -299,7 +316,7 @@ export class GrpcStreams implements StreamTransport {
   }
 }
 
-/** In the form of `getPeer()` of gRPC. */
+/** The remote address of a socket, in the format of gRPC's `getPeer()`. */
 function nameOf({ remoteAddress, remotePort }: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
   return `${remoteAddress}:${remotePort}`
 }
@@ -339,12 +356,12 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
       if (over) return
       const { length } = message
       queuedBytes += length
-      // The memory is not returned if the stream breaks.
+      // If the stream breaks, the pooled memory is not returned, but left to the garbage collector.
       const pooled = headroom >= HEADER_BYTES || length < MIN_POOLED_BYTES ? null : memory.allocate(length)
       pooled?.set(message)
       call.write(pooled === null ? encodePayload(message, headroom) : encodePayload(pooled, MESSAGE_HEADROOM), () => {
         queuedBytes -= length
-        // gRPC has copied the message by now.
+        // gRPC has copied the message by now, so its memory can be reused.
         if (pooled !== null) memory.free(pooled)
         garbage.report(length)
       })
@@ -379,8 +396,8 @@ function loadMethods(): Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> {
 const PAYLOAD_TAG = 0x0a
 
 /**
- * The payload as a message. It is copied unless the `headroom` bytes before it, which may be
- * overwritten, are enough for the header.
+ * Wraps the payload in a protobuf message. If the `headroom` free bytes before it are enough for
+ * the header, the header is written there and the payload is not copied.
  */
 export function encodePayload(payload: Buffer, headroom: number = 0): Buffer {
   let lengthBytes = 1
@@ -400,7 +417,10 @@ export function encodePayload(payload: Buffer, headroom: number = 0): Buffer {
   return message
 }
 
-/** Accepts a `Payload` of any protobuf encoder. Fields after the first are ignored. */
+/**
+ * Extracts the bytes from a `Payload` message of any protobuf encoder. Fields after the first are
+ * ignored.
+ */
 export function decodePayload(message: Buffer): Buffer {
   if (message.length === 0) return message
   if (message[0] !== PAYLOAD_TAG) throw new Error('a peer message does not begin with its payload')

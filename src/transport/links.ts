@@ -34,28 +34,28 @@ export interface Link {
   readonly peer: PeerIdentity
   readonly channel: Channel
   /**
-   * Queues a message. With `headroom` free bytes before it, the message is not copied and must not
-   * change until it is acknowledged.
+   * Queues a message. If its buffer has `headroom` free bytes before it, the message is not copied,
+   * and must not change until the peer has acknowledged it.
    */
   send(message: Buffer, headroom?: number): void
   readonly queuedBytes: number
   /**
-   * Closes the stream. `closed` follows in a later turn. A link that this member has opened is
-   * opened again. May be called twice.
+   * Closes the stream, and calls the handler `closed` in a later turn. An outgoing link is then
+   * dialled again. May be called twice.
    */
   close(): void
 }
 
 export interface LinkHandlers {
   message(message: Buffer): void
-  /** The link broke. If this member has opened it, it is opened again automatically. */
+  /** Called when the link has ended. An outgoing link is dialled again automatically. */
   closed(reason: string): void
 }
 
 export interface LinkUser {
-  /** A link that this member has opened is ready. */
+  /** Called when an outgoing link has completed its handshake. Returns its handlers. */
   dialled(link: Link): LinkHandlers
-  /** Another member has opened a link. */
+  /** Called when an incoming link has completed its handshake. Returns its handlers. */
   accepted(link: Link): LinkHandlers
 }
 
@@ -66,16 +66,25 @@ export interface LinksOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** An outgoing stream broke or could not be opened. Membership may want to probe the member. */
+  /**
+   * Called when an outgoing stream broke or could not be opened, so that membership can probe the
+   * member.
+   */
   readonly onTrouble?: (name: string) => void
 }
 
 const MAGIC = Buffer.from('JKDW')
-/** The first byte of the response to a hello, after `MAGIC`. */
+/** The result of a handshake: the first byte after `MAGIC` in the response to a hello. */
 const Handshake = { Accepted: 0, Refused: 1 } as const
-/** Sent to a rejected peer. It contains nothing about this member, because anybody may connect. */
+/**
+ * The reason that a rejected peer is told. It reveals nothing about this member, because anybody
+ * may connect.
+ */
 type Refusal = 'another cluster' | 'another protocol' | 'another member, or another generation of it' | 'no hello'
-/** A hello may have only a few KiB (grpc.ts). The response also exceeds a jumbo frame. */
+/**
+ * Both handshake messages are padded, so that a path that loses large packets opens no stream. A
+ * hello may have only a few KiB (grpc.ts), but the response exceeds even a jumbo frame.
+ */
 const HELLO_PADDING = Buffer.alloc(2000)
 const WELCOME_PADDING = Buffer.alloc(ABOVE_ANY_MTU_BYTES)
 const FIRST_RETRY_MS = 50
@@ -94,7 +103,9 @@ export class Links {
     options.streams.onStream((stream, channel, introduced) => this.#accept(stream, channel, introduced))
   }
 
-  /** Sets the receiver of a channel's links. Must be called before the first `keep`. */
+  /**
+   * Sets the subsystem that handles the links of a channel. Must be called before the first `keep`.
+   */
   use(channel: Channel, user: LinkUser): void {
     this.#users.set(channel, user)
   }
@@ -111,7 +122,10 @@ export class Links {
     this.#peers.set(peer.name, new PeerLinks(this.#options, this.#users, peer, address))
   }
 
-  /** `hasLeft`: see `MessageStream.close`. */
+  /**
+   * Closes the outgoing links to a member. If it `hasLeft`, their connections may end a little
+   * later.
+   */
   drop(name: string, hasLeft: boolean = false): void {
     this.#peers.get(name)?.close(hasLeft)
     this.#peers.delete(name)
@@ -154,8 +168,8 @@ export class Links {
   }
 
   /**
-   * Reads a handshake and responds to it. Returns `null` if it was rejected. Only the log of this
-   * member contains the details.
+   * Reads the hello of an incoming stream and responds to it. Returns the peer, or `null` if it was
+   * rejected. The details of a rejection go only to this member's log.
    */
   #readHello(message: Buffer, stream: MessageStream): PeerIdentity | null {
     const self = this.#options.self()
@@ -310,7 +324,10 @@ function linkOver(stream: MessageStream, peer: PeerIdentity, channel: Channel, g
   }
 }
 
-/** `null` if the handshake was accepted, else the reason. */
+/**
+ * Reads the response to a hello. Returns `null` if the handshake was accepted, else the reason for
+ * the rejection.
+ */
 function readWelcome(message: Buffer): string | null {
   try {
     const reader = new ByteReader(message)

@@ -21,13 +21,17 @@ import type { PeerIdentity } from './links.ts'
 const AVOID_RELAY_MS = 500
 const MAX_AVOIDED_RELAYS = 4096
 /**
- * The caller waits longer than the relay by this time, to receive the failure of a forwarded call.
+ * The caller's timeout exceeds the relay's by this time, so that the relay's report of a failure
+ * arrives first.
  */
 const MARGIN_MS = 50
 /** Limit for the timeout of a call. */
 const MAX_TIMEOUT_MS = 60_000
 
-/** First byte of a response: the receiver's response follows, or how the call failed. */
+/**
+ * The first byte of a relay's response is `SUCCEEDED`, followed by the receiver's response, or an
+ * index into `FAILURES`.
+ */
 const SUCCEEDED = 0
 const FAILURES: readonly (CallFailure | null)[] = [
   null,
@@ -48,9 +52,9 @@ export interface RelayOptions {
 }
 
 export interface RelayStats {
-  /** Calls of this member through another one. */
+  /** Number of calls that this member has sent through a relay. */
   readonly relayedTotal: number
-  /** Calls that this member has forwarded for others. */
+  /** Number of calls that this member has relayed for others. */
   readonly servedForOthersTotal: number
 }
 
@@ -59,9 +63,12 @@ export class Relay {
   readonly #clock: Clock
   readonly #random: Random
   readonly #others: () => Iterable<PeerIdentity>
-  /** By receiver: the relay of the last successful call. */
+  /** For each receiver: the relay that its last successful call went through. */
   readonly #lastRelays = new Map<string, string>()
-  /** By relay and receiver: when it may be used again. */
+  /**
+   * For each pair of a relay and a receiver that it could not reach: when the pair may be tried
+   * again.
+   */
   readonly #avoidedUntilMs = new Map<string, number>()
   #relayedTotal = 0
   #forwardedTotal = 0
@@ -116,7 +123,8 @@ export class Relay {
       .toBuffer()
     this.#calls.call(via, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, response) => {
       if (response === null) {
-        // A member without support for envelopes has not forwarded the call.
+        // A relay that has refused the envelope has not forwarded the call, so it was certainly not
+        // executed.
         done(failure === 'refused' ? 'unreachable' : failure, null)
         return
       }
@@ -134,7 +142,10 @@ export class Relay {
     })
   }
 
-  /** The relay of the last call, or any other suitable member. */
+  /**
+   * Chooses the relay for a call to `name`: the one that worked last, or else a random connected
+   * member.
+   */
   #chooseRelay(name: string, others: readonly PeerIdentity[]): string | undefined {
     const open = this.#relaysTo(name, others)
     const known = this.#lastRelays.get(name)
@@ -155,7 +166,10 @@ export class Relay {
     this.#avoidedUntilMs.set(`${via} ${name}`, this.#clock.now() + AVOID_RELAY_MS)
   }
 
-  /** Throws `MalformedError`. */
+  /**
+   * On the relay: forwards the call in an envelope, and passes on its result. Throws a
+   * `MalformedError` if the envelope is invalid.
+   */
   #forward(envelope: Buffer, respond: (response: Buffer) => void): void {
     const reader = new ByteReader(envelope)
     const name = reader.text()
@@ -163,7 +177,8 @@ export class Relay {
     const kind = reader.u8()
     const timeoutMs = Math.min(reader.u32(), MAX_TIMEOUT_MS)
     const body = reader.block()
-    // Another process than the expected one lacks the state that the call refers to.
+    // The generation must match, because another process of that member lacks the state that the
+    // call refers to.
     const isAlive = [...this.#others()].some((other) => other.name === name && other.generation === generation)
     if (kind === CallKind.Relay || !isAlive || this.#calls.identityOf(name) !== generation) {
       respond(encodeFailure('unreachable'))

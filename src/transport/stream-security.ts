@@ -34,14 +34,15 @@ const TLS = {
   // Pre-shared keys need a cipher with SHA-256. The default would be ChaCha20, which is slower.
   ciphers: 'TLS_AES_128_GCM_SHA256',
   ALPNProtocols: ['h2'],
-  // A resumed session would outlive its key.
+  // Session tickets are disabled, because a resumed session would outlive the removal of its key.
   secureOptions: constants.SSL_OP_NO_TICKET,
-  // Called if the server has proven itself by a certificate. It must have the key.
+  // TLS calls this only if the server presents a certificate. That is an error, because the server
+  // must prove that it has the member key.
   checkServerIdentity: () => new Error('the other side has no member key'),
 } satisfies ConnectionOptions
 
 interface PreSharedKey {
-  /** Tells the other side which key is used. Reveals nothing about the key. */
+  /** Tells the other side which key is used, without revealing anything about the key. */
   readonly identity: string
   readonly psk: Buffer
 }
@@ -54,26 +55,26 @@ export interface MemberCertificate {
 }
 
 export class StreamSecurity {
-  /** False while plaintext connections must be accepted. */
+  /** Whether all connections must use TLS. False while members without keys must be accepted. */
   required: boolean
   #keys: readonly PreSharedKey[] = []
   #own: MemberCertificate | null
   #server: Server | null = null
 
-  /** Without keys, all connections use plaintext. */
+  /** With `null` for the keys, all connections use plaintext. */
   constructor(keys: SecretKeys | null, required: boolean, own: MemberCertificate | null = null) {
     if (keys !== null) this.replace(keys)
     this.required = required
     this.#own = own
   }
 
-  /** For new connections. */
+  /** Replaces this member's certificate for new connections. */
   renew(own: MemberCertificate): void {
     this.#own = own
     this.#server?.setSecureContext({ ...TLS, ...filesOf(own) })
   }
 
-  /** For new connections. Open ones stay. */
+  /** Replaces the member keys for new connections. Open connections are not affected. */
   replace(keys: SecretKeys): void {
     this.#keys = keys.bytes().map((key) => ({
       identity: derive(key, 'identity', 8).toString('hex'),
@@ -85,7 +86,10 @@ export class StreamSecurity {
     return this.#keys.length > 0
   }
 
-  /** A server that calls `accepted` for connections with a known key, and closes the others. */
+  /**
+   * Creates a TLS server that calls `accepted` for connections with a known key or a valid
+   * certificate, and closes the others.
+   */
   server(timeoutMs: number, accepted: (socket: TLSSocket) => void): Server {
     const pskCallback = (_socket: TLSSocket, identity: string): Buffer | null =>
       this.#keys.find((key) => key.identity === identity)?.psk ?? null
@@ -113,11 +117,14 @@ export class StreamSecurity {
 function filesOf({
   certificate: { cert, key, ca },
 }: MemberCertificate): Pick<ConnectionOptions, 'cert' | 'key' | 'ca'> {
-  // Without a CA, Node.js would accept those of web sites.
+  // Without an explicit list, Node.js would trust the public certificate authorities.
   return { cert, key, ca: ca ?? [] }
 }
 
-/** gRPC has no credentials for pre-shared keys. */
+/**
+ * gRPC credentials with arbitrary TLS options, because the built-in ones do not support pre-shared
+ * keys.
+ */
 class MemberCredentials extends grpc.ChannelCredentials {
   readonly #options: ConnectionOptions
 

@@ -19,10 +19,10 @@ import { UntrustedConnections } from './untrusted-connections.ts'
 export interface TcpOptions {
   /** The local address to listen at. `0.0.0.0` or `::` for all. */
   readonly host: string
-  /** 0 selects a free one. See `address()`. */
+  /** The port to listen at. 0 selects a free one, which `address()` returns. */
   readonly port: number
   readonly clock: Clock
-  /** Maximum duration of an incoming connection. Default: 10,000. */
+  /** Maximum duration of an incoming connection, in ms. Default: 10,000. */
   readonly inboundTimeoutMs?: number
 }
 
@@ -32,7 +32,7 @@ const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const LENGTH_BYTES = 4
 const DEFAULT_INBOUND_TIMEOUT_MS = 10_000
 const MAX_INBOUND_CONNECTIONS = 64
-/** Limit for incomplete messages, and for complete ones without a response. */
+/** Limit for the bytes of all incoming messages that are incomplete or not yet answered. */
 const MAX_INBOUND_BYTES = 16 * 1024 * 1024
 
 export class TcpExchanges implements ExchangeTransport {
@@ -54,12 +54,12 @@ export class TcpExchanges implements ExchangeTransport {
     })
   }
 
-  /** Rejects if the address cannot be bound. */
+  /** Starts to listen. Rejects if the address cannot be bound. */
   async listen(): Promise<void> {
     this.#server.listen({ host: this.#options.host, port: this.#options.port })
     await once(this.#server, 'listening')
-    // If a connection cannot be accepted (too many open files), the exchange fails at the other
-    // side.
+    // Errors of `accept`, such as too many open files, are ignored here. The exchange fails at the
+    // other side.
     this.#server.on('error', () => {})
   }
 

@@ -11,8 +11,8 @@
 import type { Done } from '../model/errors.ts'
 
 /**
- * Limit for a message of a stream. It can have one entry with the largest value, or many small
- * ones. A longer one breaks the stream.
+ * Limit for a message of a stream, which is enough for one entry with the largest value. A longer
+ * message breaks the stream.
  */
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 
@@ -30,11 +30,14 @@ export interface PacketTransport {
   readonly maxPacketBytes: number
   /** Best effort. Network errors count as lost packets. */
   send(to: Address, packet: Buffer): void
-  /** Sets the single receiver, which owns the buffer. */
+  /** Sets the single handler for incoming packets. The handler may keep the buffer. */
   onPacket(receive: (packet: Buffer, from: Address) => void): void
 }
 
-/** The host is reachable, and nothing listens at the port. A firewall can say the same. */
+/**
+ * The host is reachable, but nothing listens at the port. A firewall that rejects connections
+ * causes the same error.
+ */
 export class RefusedError extends Error {}
 
 export interface ExchangeTransport {
@@ -50,7 +53,7 @@ export interface ExchangeTransport {
   onExchange(handle: (message: Buffer, from: Address, respond: (response: Buffer) => void) => void): void
 }
 
-/** Separate channels, so that replication delays no request. */
+/** Requests and replication use separate streams, so that replication delays no request. */
 export type Channel = 'request' | 'replication'
 
 export const CHANNELS: readonly Channel[] = ['request', 'replication']
@@ -66,19 +69,19 @@ export interface MessageStream {
   /** Bytes that were queued and not sent yet. */
   readonly queuedBytes: number
   /**
-   * Closes the stream. `closed` is not called. May be called twice. The request channel discards
-   * its unsent messages, also when it breaks, because their calls may be repeated on another way.
-   * `hasLeft`: the other member has left and executes nothing, so the connection may end later.
+   * Closes the stream without calling `closed`. May be called twice. The request channel discards
+   * its unsent messages, also when it breaks, because their calls may be repeated over another
+   * path. If the other member `hasLeft`, it executes nothing, so the connection may end later.
    */
   close(hasLeft?: boolean): void
 }
 
 export interface MessageStreamHandlers {
-  /** The other side has accepted the stream. Only for outgoing streams. */
+  /** Called when the other side has accepted an outgoing stream. */
   opened?(): void
-  /** The receiver owns the buffer. */
+  /** Called for each received message. The handler may keep the buffer. */
   message(message: Buffer): void
-  /** The stream has ended, or could not be opened. Called once. */
+  /** Called once when the stream has ended, or could not be opened. */
   closed(reason: string): void
 }
 
@@ -90,6 +93,6 @@ export type AcceptStream = (stream: MessageStream, channel: Channel, introduced:
 
 export interface StreamTransport {
   dial(to: Address, channel: Channel, handlers: MessageStreamHandlers): MessageStream
-  /** Sets the single acceptor. */
+  /** Sets the single handler for incoming streams. */
   onStream(accept: AcceptStream): void
 }

@@ -13,7 +13,7 @@ import type { Address, PacketTransport } from './transport.ts'
 export interface UdpOptions {
   /** The local address to bind. `0.0.0.0` for IPv4, `::` for IPv4 and IPv6. */
   readonly host: string
-  /** 0 selects a free one. See `address()`. */
+  /** The port to bind. 0 selects a free one, which `address()` returns. */
   readonly port: number
 }
 
@@ -37,13 +37,13 @@ export class UdpPackets implements PacketTransport {
     this.#isIPv6 = isIPv6(options.host)
     this.#socket = createSocket({ type: this.#isIPv6 ? 'udp6' : 'udp4' })
     this.#socket.on('message', (packet, { address, port }) => {
-      // Members never send longer packets.
+      // Longer packets are dropped, because members never send them.
       if (this.#state === 'bound' && packet.length <= MAX_PACKET_BYTES)
         this.#receive?.(packet, formatAddress(address, port))
     })
   }
 
-  /** Rejects if the address cannot be bound. */
+  /** Binds the socket. Rejects if the address cannot be bound. */
   async listen(): Promise<void> {
     this.#socket.bind({ address: this.#options.host, port: this.#options.port })
     await once(this.#socket, 'listening')
@@ -77,7 +77,7 @@ export class UdpPackets implements PacketTransport {
     this.#receive = receive
   }
 
-  /** Receives nothing after this call. May be called twice. */
+  /** Closes the socket. No packet is delivered after this call. May be called twice. */
   async close(): Promise<void> {
     if (this.#state === 'closed') return
     this.#state = 'closed'

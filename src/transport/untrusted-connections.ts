@@ -18,7 +18,7 @@ export interface UntrustedLimits {
 export class UntrustedConnections {
   readonly #clock: Clock
   readonly #limits: UntrustedLimits
-  /** Oldest first. */
+  /** The untrusted connections with their timeouts, oldest first. */
   readonly #open = new Map<Socket, Timer>()
 
   constructor(clock: Clock, limits: UntrustedLimits) {
@@ -37,13 +37,16 @@ export class UntrustedConnections {
     return this.#open.has(socket)
   }
 
-  /** Ends these limits for a connection. */
+  /** Exempts a connection from the limits, because its peer has identified itself. */
   trust(socket: Socket): void {
     this.#open.get(socket)?.cancel()
     this.#open.delete(socket)
   }
 
-  /** Must be called whenever a connection has received data. */
+  /**
+   * Closes the connections that exceed a limit. Must be called whenever a connection has received
+   * data.
+   */
   check(): void {
     const { maxConnections, maxBytes, maxBytesEach } = this.#limits
     let bytes = 0
