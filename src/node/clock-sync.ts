@@ -1,7 +1,7 @@
 /**
  * Clock synchronisation of one member. `ClusterTime` decides which time the member uses. This class
- * passes the result to the hybrid clock, the time history, membership, which tells other members,
- * and the log.
+ * passes the result to the hybrid clock, to the time history, to the log, and to membership, which
+ * tells the other members.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -36,7 +36,7 @@ export class ClockSync {
     parts.hybrid.settled = false
   }
 
-  /** Until this is true, the member creates no stamps. */
+  /** Whether the initial time is decided. Until then, the member creates no stamps. */
   get settled(): boolean {
     return this.#time.settled
   }
@@ -45,7 +45,7 @@ export class ClockSync {
     return this.#time.stats()
   }
 
-  /** Must be called often. Checks the clocks when it is time. */
+  /** Compares the clocks if a check is due. Must be called at every tick. */
   tick(): void {
     const { clock, history, hybrid, members, membership } = this.#parts
     const nowMs = clock.now()

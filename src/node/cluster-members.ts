@@ -36,7 +36,7 @@ export interface ClusterMembersOptions {
 export class ClusterMembers implements Members {
   /** The result of the last `refreshView`. */
   view: ClusterView = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
-  /** The store had entries from disk at the start. */
+  /** Whether the store had entries from disk at the start. */
   isRestored = false
   readonly #options: ClusterMembersOptions
   readonly #clock: Clock
@@ -45,10 +45,13 @@ export class ClusterMembers implements Members {
   readonly #voters: VoterList
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
-  /** By name and generation of unknown processes: when they were first asked for. */
+  /**
+   * For each process that gossip does not know, by name and generation: when `isGone` was first
+   * asked about it.
+   */
   readonly #unknownSinceMs = new Map<string, number>()
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
-  /** When discovery was first loaded, in ms of the clock. */
+  /** When discovery was first loaded, in monotonic ms. */
   #discoveredMs = Number.POSITIVE_INFINITY
   #viewedNames = ''
 
@@ -95,7 +98,10 @@ export class ClusterMembers implements Members {
     return others.flatMap(({ name, address }) => (address === null ? [] : { address, name: name ?? undefined }))
   }
 
-  /** Whether an absent member has left the ring since the last view. There is no event for that. */
+  /**
+   * Whether the grace period of an absent member has ended since the last view was created. No
+   * event reports that, so the caller polls.
+   */
   isViewOutdated(): boolean {
     return this.#ring.names(this.#clock.now()).join() !== this.#viewedNames
   }
@@ -129,8 +135,8 @@ export class ClusterMembers implements Members {
       isScaledDown: (name) => this.#ring.isUnwanted(name),
       runningCount: this.#snapshot.candidates.filter(({ isStopped }) => !isStopped).length,
       replicas: this.#options.replicas,
-      // Only gossip counts, because members hear from Kubernetes at different times. An absent
-      // member keeps its last zone.
+      // Zones come from gossip only, because members hear from Kubernetes at different times. An
+      // absent member keeps its last zone.
       zoneOf: (name) => (name === self.name ? self : this.#membership.member(name))?.meta.zone ?? '',
     })
   }
@@ -153,8 +159,8 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * No other member is expected, the expected ones do not run, or they could not be reached for
-   * `startWaitMs`.
+   * Whether this member may serve without meeting another one: none is expected, the expected ones
+   * do not run, or they could not be reached for `startWaitMs`.
    */
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
@@ -180,8 +186,8 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether a member may be running that this one has not met, or is expected to return soon. Its
-   * release is unknown then.
+   * Whether a member is not live that may be running or is expected to return soon. The feature
+   * level that it supports is then unknown.
    */
   isAnyMissing(): boolean {
     if (!this.#membership.joined && !this.mayStartAlone()) return true
@@ -208,11 +214,15 @@ export class ClusterMembers implements Members {
     return false
   }
 
-  /** Which of these names and the expected ones are not live and not known to be stopped. */
+  /**
+   * Selects, from `others` and the expected names, the members that are not live but may be
+   * running.
+   */
   #mayRun(others: readonly string[]): string[] {
     const { candidates, wanted } = this.#snapshot
     const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    // A pod that has not started yet may have entries on its volume that this member lacks.
+    // A restored member also waits for pods that have not started yet, because their disks may have
+    // entries that it lacks.
     if (this.isRestored) notRunning.clear()
     else if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
@@ -224,8 +234,8 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * The name of a candidate. If discovery knows only addresses, the member with this address, or
-   * the address itself.
+   * The name of a discovered candidate. If discovery knows only its address, this is the name of
+   * the member at that address, or else the address itself.
    */
   #nameOf({ name, address }: Candidate): string {
     return name ?? this.#membership.members().find((member) => member.address === address)?.name ?? `${address}`

@@ -23,7 +23,10 @@ export interface FeatureLevelParts {
   readonly members: { isAnyMissing(): boolean }
   /** The highest level that this member supports. */
   readonly supportedLevel: number
-  /** The level in the data directory. 0 without one, and while the member waits for the others. */
+  /**
+   * The feature level that is recorded in the data directory. 0 without one, and while the member
+   * waits for the others.
+   */
   readonly restoredLevel: () => number
 }
 
@@ -72,7 +75,10 @@ export class FeatureLevel {
     return true
   }
 
-  /** To be called for each live member that is new or was restarted. */
+  /**
+   * Logs a warning if the member does not support the level in use. Called for each live member
+   * that is new or was restarted.
+   */
   warnIfUnsupported(member: Member): void {
     if (this.isSupportedBy(member)) return
     const fields = { member: member.name, supported: member.meta.maxFeatureLevel, featureLevel: this.#level }

@@ -13,7 +13,9 @@ import type { Address } from '../transport/transport.ts'
 import { MAX_REGISTERED_SEEDS } from './options.ts'
 
 export interface NodeClusterInfoParts {
-  /** `NodeOptions.advertiseDomain` */
+  /**
+   * If set, clients reach each member at `NAME.DOMAIN` instead of the host of its gossip address.
+   */
   readonly advertiseDomain: string | null
   readonly membership: Swim
   readonly replication: Replication
@@ -21,7 +23,7 @@ export interface NodeClusterInfoParts {
   readonly ready: () => boolean
   readonly decommission: () => void
   readonly removalOf: ClusterInfo['removalOf']
-  /** `manualSeeds` has changed. */
+  /** Called when `manualSeeds` has changed. */
   readonly registeredChanged: () => void
 }
 
@@ -41,13 +43,13 @@ export class NodeClusterInfo implements ClusterInfo {
     return [...this.#registered]
   }
 
-  /** A member has changed. */
+  /** Must be called when a member has changed. Raises `version` and clears the cached zones. */
   changed(): void {
     this.#changes++
     this.#zones = null
   }
 
-  /** The protocol servers of this member listen on these ports. */
+  /** Publishes the ports on which the protocol servers of this member listen. */
   announce(ports: ProtocolPorts): void {
     this.#ports = ports
     this.#parts.membership.updateMeta({ protocolPorts: ports })
@@ -62,7 +64,8 @@ export class NodeClusterInfo implements ClusterInfo {
     const { leaving, membership, advertiseDomain } = this.#parts
     const describe = (member: Member): ClusterMember => clusterMember(member, advertiseDomain)
     const self = describe(membership.self())
-    // Membership may not have published these values yet.
+    // This member's `leaving` and `ports` are taken from here, because membership may not have
+    // published them yet.
     return [{ ...self, leaving: leaving(), ports: this.#ports }, ...membership.members().map(describe)]
   }
 
@@ -112,7 +115,8 @@ export class NodeClusterInfo implements ClusterInfo {
     )
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
-    // The seed begins anew, so that it admits the member that has the address now.
+    // An existing seed is removed first, so that it forgets its former member and admits the one
+    // that has the address now.
     this.removeSeed(address)
     for (const oldest of this.#registered)
       if (this.#registered.size >= MAX_REGISTERED_SEEDS) this.#registered.delete(oldest)
@@ -122,9 +126,9 @@ export class NodeClusterInfo implements ClusterInfo {
   }
 
   /**
-   * A member sends its list of members to registered addresses. It must not contact other services
-   * for a client, so only its own gossip port is allowed. Members that share a loopback address
-   * have different ports.
+   * Whether a client may register this address as a seed. Only the gossip port is allowed, so that
+   * a client cannot make this member contact other services. On loopback, members have different
+   * ports, so any port is allowed.
    */
   #mayContact({ host, port }: HostAndPort): boolean {
     const own = parseAddress(this.#parts.membership.self().address)

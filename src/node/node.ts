@@ -66,12 +66,12 @@ import { ServiceLabel } from './service-label.ts'
 export interface NodeOptions extends ClusterMembersOptions {
   /** Streams of other clusters are rejected. */
   readonly clusterId: string
-  /** The addresses for other members. */
+  /** The addresses at which other members reach this one, for gossip and for streams. */
   readonly gossipAddress: Address
   readonly peerAddress: Address
   /** Clients reach each member at `NAME.DOMAIN`. Default: at the host of its gossip address. */
   readonly advertiseDomain?: string | null
-  /** What happens to writes without a majority. */
+  /** Whether a member without a majority still serves writes, or refuses them. */
   readonly partition: 'serve' | 'refuse'
   /** A bit for each database that is not sharded. Applies to the whole process. Default: 0. */
   readonly unshardedDatabases?: number
@@ -81,9 +81,12 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly evictionPolicy: EvictionPolicy
   readonly limits: Limits
   readonly forwardTimeoutMs: number
-  /** How old the data of a read may be if its client names no limit. Default: 0, the primary. */
+  /**
+   * The maximum age of data that a replica may return if the client names no limit, in ms. Default:
+   * 0, so that only the primary serves reads.
+   */
   readonly maxStaleMs?: number
-  /** When a write is acknowledged if its client does not say it. Default: `AckMode.Local`. */
+  /** When a write is acknowledged if its client names no mode. Default: `AckMode.Local`. */
   readonly ack?: AckMode | undefined
   /**
    * Minimum age of tombstones before they are purged. Default: `TOMBSTONE_MS`. A write that is
@@ -100,9 +103,12 @@ export interface NodeParts {
   readonly membership: (self: OwnIdentity, events: MembershipEvents) => Swim
   readonly streams: StreamTransport
   readonly discovery: Discovery
-  /** A newer process with the same name runs, so this one must exit. */
+  /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
-  /** The member was scaled down and is expected again. It must stop in order and be restarted. */
+  /**
+   * Called when this member was scaled down and is expected again. It must stop gracefully and be
+   * restarted.
+   */
   readonly scaledUpAgain: () => void
 }
 
@@ -115,7 +121,7 @@ export interface NodeStats {
   readonly calls: CallsStats
   readonly time: TimeStats
   readonly relay: RelayStats
-  /** Live members that gossip reaches and streams do not. */
+  /** Number of live members that gossip reaches and streams do not. */
   readonly unreachedMembers: number
   readonly draining: boolean
   readonly featureLevel: number
@@ -148,12 +154,14 @@ export class Node {
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
-  /** Kubernetes does not expect this member. */
+  /** Whether Kubernetes has scaled this member down, so that it is no longer expected. */
   #scaledDown = false
   #ready = false
   #memberChangesTotal = 0
   #tickTimer: Timer | null = null
-  /** The next tick is more than `TICK_MS` after the last one. */
+  /**
+   * Whether the next tick is planned later than `TICK_MS`, so that a change must bring it forward.
+   */
   #isAsleep = false
   #checkTimer: Timer | null = null
   #viewTimer: Timer | null = null
@@ -326,8 +334,8 @@ export class Node {
   }
 
   /**
-   * Becomes true with `Replication.hasAssignedCopies`, and stays true until the member stops,
-   * except while it has withdrawn or is left out.
+   * Whether this member is ready, and why. It becomes ready when its assigned copies are in sync,
+   * and stays ready until it stops, except while it has withdrawn (`path-check.ts`).
    */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const trouble = this.#paths.describe() || this.#reach.describe()
@@ -344,7 +352,7 @@ export class Node {
     return this.#reach.isUnreachable && this.#replication.stats().primarySlots === 0
   }
 
-  /** Members that answer probes, and get no data through. */
+  /** The members that answer probes, but whose large packets are lost. */
   get stalledMembers(): readonly string[] {
     return this.#paths.stalled
   }
@@ -360,7 +368,7 @@ export class Node {
     return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`
   }
 
-  /** The ports of the protocol servers, which other members need for redirects. */
+  /** Publishes the ports of the protocol servers, which other members need for redirects. */
   announce(ports: ProtocolPorts): void {
     this.#clusterInfo.announce(ports)
   }
@@ -370,8 +378,8 @@ export class Node {
   }
 
   /**
-   * Begins to transfer all slots. The member still serves requests. May be called again, also with
-   * `decommissioned`.
+   * Begins to transfer all slots, while the member still serves requests. `decommissioned` means
+   * that it will not return. A later call may add that.
    */
   leave(decommissioned: boolean): void {
     if (this.#leaving && (this.#decommissioned || !decommissioned)) return
@@ -418,7 +426,9 @@ export class Node {
     })
   }
 
-  /** Ends at once. The caller closes the sockets. */
+  /**
+   * Ends all activity at once, without telling the other members. The caller closes the sockets.
+   */
   close(): void {
     if (this.#closed) return
     this.#closed = true
@@ -467,7 +477,10 @@ export class Node {
     return this.#replication.isPrimary(slot)
   }
 
-  /** The keys that this member reads and writes for the clients of all members. */
+  /**
+   * Samples of the keys that this member reads and writes as their primary or replica, for the
+   * report of hot keys.
+   */
   get samplers(): Readonly<Record<'hits' | 'misses' | 'writes', KeySampler>> {
     return { hits: this.#store.hits, misses: this.#store.misses, writes: this.#replication.writes }
   }
@@ -476,7 +489,7 @@ export class Node {
     return this.#evictionPolicy
   }
 
-  /** Until the next start. */
+  /** Changes the eviction policy until the process restarts. */
   setEvictionPolicy(policy: EvictionPolicy): void {
     this.#evictionPolicy = policy
     this.#store.setEvictionPolicy(policy)
@@ -487,7 +500,7 @@ export class Node {
     return this.#store.stats().maxBytes
   }
 
-  /** Until the next start. */
+  /** Changes the memory limit until the process restarts. */
   setMaxMemory(bytes: number): void {
     this.#store.setMaxMemory(bytes)
     this.#replication.reportMemory()
@@ -498,7 +511,10 @@ export class Node {
     return this.#store
   }
 
-  /** The store has the entries of an earlier process. Must be called before `start`. */
+  /**
+   * Takes note of the entries that persistence has loaded into the store. Must be called before
+   * `start`.
+   */
   restored(): void {
     this.#members.isRestored = this.#store.highestStamp.ms > 0
     this.#hybrid.observe(this.#store.highestStamp)
@@ -506,12 +522,15 @@ export class Node {
     this.#replication.restored()
   }
 
-  /** For the simulation. */
+  /** The inner parts of this member. Only the simulation reads them, to check its invariants. */
   get internals(): { readonly replication: Replication; readonly membership: Swim; readonly store: Store } {
     return { replication: this.#replication, membership: this.#membership, store: this.#store }
   }
 
-  /** Remembers why an entry was removed, and when in stamp time. */
+  /**
+   * Records why and when an entry was removed, in stamp time, so that a later miss can be
+   * explained.
+   */
   #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, isTagInvalidated, ms }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
     const hybrid = this.#hybrid
@@ -522,7 +541,10 @@ export class Node {
     else this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
   }
 
-  /** Flushed entries get no records, which would replace all others. Their rule stays. */
+  /**
+   * Records the removal of an invalidated entry. Flushed entries are not recorded, because they
+   * would displace all other records, and the rule of the flush explains their misses.
+   */
   #noteInvalidation(entry: Entry): void {
     const { key, keyStart, keyEnd, ms } = entry
     const { rules } = this.#store
@@ -559,8 +581,8 @@ export class Node {
       featureLevel: 0,
       maxFeatureLevel: FEATURE_LEVEL,
     }
-    // A later start has a larger number. If the wall clock was set back, membership learns of the
-    // earlier process and takes a higher generation.
+    // The wall clock gives each start a higher generation. If the clock was set back, membership
+    // learns of the earlier process and raises the generation.
     const generation = Math.floor(clock.wallMs())
     return membership(
       { name, generation, address: gossipAddress, meta },
@@ -619,7 +641,7 @@ export class Node {
       this.#links.drop(name, state === 'left')
       this.#refreshView()
       this.#replication.memberGone(name)
-      // The failover begins now.
+      // Tick at once, so that the failover begins without a delay.
       this.#planTick(0)
     }
   }
@@ -663,7 +685,7 @@ export class Node {
     this.#viewSoon()
   }
 
-  /** Creates one view for all changes of a turn. */
+  /** Schedules one refresh of the cluster view for all changes in this turn. */
   #viewSoon(): void {
     this.#viewTimer ??= this.#clock.after(0, () => this.#refreshView())
   }
@@ -673,7 +695,8 @@ export class Node {
     this.#viewTimer?.cancel()
     this.#viewTimer = null
     const members = this.#members
-    // The level depends on the view, and the view on the level.
+    // The feature level and the view depend on each other, so both are updated until they are
+    // stable.
     do members.refreshView(this.#leaving, this.#featureLevel)
     while (this.#featureLevel.update())
     this.#replication.setView(members.view)
@@ -681,19 +704,21 @@ export class Node {
   }
 
   /**
-   * Requires that this member has met another one or may start alone, that no member has rejected
-   * it, that its clock has settled, and that its streams reach most members.
+   * Whether this member may take over slots. It must have met another member or may start alone, no
+   * member may have rejected it, its clock must have settled, and its streams must reach most
+   * members.
    */
   #mayStartFailover(): boolean {
     if (this.#paths.isWithdrawn) return false
-    // A rolling update must stop at this member. It would start a second cache.
+    // A starting member that cannot join would begin a second cache. It stays unready instead,
+    // which also halts a rolling update.
     if (!this.#ready && (this.#membership.disagreement !== null || this.#reach.isApart)) return false
     return (
       this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
     )
   }
 
-  /** Absent members leave the ring after some time. */
+  /** Refreshes the view once a second if the grace period of an absent member has ended. */
   #checkView(): void {
     this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
     if (this.#members.isViewOutdated()) this.#refreshView()
@@ -701,7 +726,10 @@ export class Node {
   }
 }
 
-/** A new view makes replication read all slots, and each batch of a transfer has a new table. */
+/**
+ * Whether only the version of the member's routing table has changed. That happens with each batch
+ * of a transfer, and needs no new view, which would make replication read all slots.
+ */
 function isOnlyNewTable(member: Member, previous: Member | undefined): boolean {
   const rest = ({ state, generation, address, meta }: Member) => ({
     state,

@@ -5,9 +5,10 @@
  * and a small one returns, in two rounds in a row. After the first such round, all members are
  * checked. A member that exchanges large echoes with a majority, itself included, publishes that.
  *
- * A member that does not, while a majority publishes it, withdraws: the others take it for dead and
- * take over its slots. It cannot transfer them. It returns when its echoes do. If large packets are
- * lost between all members, nobody withdraws, because no other member would do better.
+ * A member that cannot do so, while a majority publishes that it can, withdraws: the others
+ * consider it dead and take over its slots, which it could not transfer. It rejoins when its large
+ * echoes return again. If large packets are lost between all members, nobody withdraws, because no
+ * other member would do better.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -21,13 +22,18 @@ export interface PathCheckParts {
   readonly logger: Logger
   readonly membership: Pick<Swim, 'self' | 'members' | 'echo' | 'updateMeta'>
   readonly reach: Pick<PeerReachability, 'unreached'>
-  /** The number of members that may be running, with this one. */
+  /** The number of members that may be running, including this one. */
   readonly size: () => number
-  /** This member returns after it had withdrawn. Its slots may have other owners. */
+  /**
+   * Called when this member rejoins after it had withdrawn. Its slots may have other owners by now.
+   */
   readonly returned: () => void
 }
 
-/** Which echoes have returned. */
+/**
+ * Which of the two echoes to a member have returned: the large one (`all`), only the small one, or
+ * none.
+ */
 type Passing = 'all' | 'small' | 'none'
 
 const CAUSE = 'large packets are lost, probably because of a wrong MTU'
@@ -36,9 +42,9 @@ export class PathCheck {
   readonly #parts: PathCheckParts
   /** The members from which only the small echo returned in the last round. */
   #suspected: readonly string[] = []
-  /** Those for which this was also true in the round before. */
+  /** The members from which only the small echo returned in the last two rounds. */
   #stalled: readonly string[] = []
-  /** In ms of the clock. Infinite during a round. */
+  /** When the next round of echoes may begin, in monotonic ms. Infinite during a round. */
   #nextRoundMs = 0
 
   constructor(parts: PathCheckParts) {
@@ -54,7 +60,7 @@ export class PathCheck {
     return this.#stalled
   }
 
-  /** A description with the stalled members. Empty if there are none. */
+  /** A message for operators that names the stalled members. Empty if there are none. */
   describe(): string {
     const { stalled } = this
     return stalled.length === 0
@@ -62,7 +68,10 @@ export class PathCheck {
       : `probes are answered, but no data gets through to ${stalled.join(', ')}: ${CAUSE}`
   }
 
-  /** Must be called at every tick. */
+  /**
+   * Starts a round of echoes if one is due, and withdraws this member if necessary. Must be called
+   * at every tick.
+   */
   check(): void {
     const { clock, reach } = this.#parts
     if (this.#stalled.length > 0) this.#considerWithdrawal()

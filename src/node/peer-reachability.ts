@@ -1,5 +1,5 @@
 /**
- * Stream reach: compares the members that gossip reaches with those that streams reach.
+ * Peer reachability: compares the members that gossip reaches with those that streams reach.
  *
  * Gossip and streams use different ports, so a firewall may block only one of them. A live member
  * counts as reached while a stream is open in each direction. A member that reaches fewer than half
@@ -29,7 +29,7 @@ export interface PeerReachabilityParts {
 
 interface Failure {
   readonly sinceMs: number
-  /** When the member was last seen live. */
+  /** When gossip last saw the member live, in monotonic ms. */
   liveMs: number
   /** The address that cannot be reached. */
   address: Address
@@ -40,12 +40,12 @@ const NEVER_REACHED = 'no member reaches this one at its advertised address: che
 
 export class PeerReachability {
   readonly #parts: PeerReachabilityParts
-  /** By name. */
+  /** The members whose streams are failing, by name. */
   readonly #failures = new Map<string, Failure>()
   #live = 0
   #most = false
   #hasReached = false
-  /** Some member has opened a stream to this one. */
+  /** Whether any member has ever opened a stream to this one. */
   #wasReached = false
   #fewSinceMs: number | null = null
 
@@ -53,12 +53,15 @@ export class PeerReachability {
     this.#parts = parts
   }
 
-  /** Whether this member may take slots. True if gossip knows no other member. */
+  /**
+   * Whether streams reach most live members, so that this member may take slots. True if gossip
+   * knows no other member.
+   */
   get reachesMost(): boolean {
     return this.#live === 0 || this.#most
   }
 
-  /** Whether another member runs, and streams have never connected this one with any. */
+  /** Whether another member runs, but this one has never had working streams with any member. */
   get isApart(): boolean {
     return !this.#hasReached && this.#failures.size > 0
   }
@@ -68,12 +71,14 @@ export class PeerReachability {
     return !this.#wasReached && this.unreached.length > 0
   }
 
-  /** Live members whose streams have failed for 10 s or longer. */
+  /** The live members whose streams have failed for `STREAM_FAILURE_MS` or longer. */
   get unreached(): string[] {
     return [...this.#failures].filter(([, { reported }]) => reported).map(([name]) => name)
   }
 
-  /** A description with the addresses that cannot be reached. Empty if there are none. */
+  /**
+   * A message for operators with the addresses that streams cannot reach. Empty if there are none.
+   */
   describe(): string {
     const reported = this.unreached.map((name) => `${name} (${this.#failures.get(name)?.address})`)
     if (reported.length === 0) return ''
@@ -81,7 +86,7 @@ export class PeerReachability {
     return this.#wasReached ? others : `${NEVER_REACHED} (${this.#parts.ownAddress}); ${others}`
   }
 
-  /** Must be called at every tick. O(members). */
+  /** Compares the open streams with the live members. Must be called at every tick. O(members). */
   check(): void {
     const { calls, clock, membership } = this.#parts
     const nowMs = clock.now()
@@ -110,13 +115,17 @@ export class PeerReachability {
     return !this.#hasReached && failure !== undefined && nowMs - failure.liveMs < UNREACHED_DEAD_MS
   }
 
-  /** `margin` is above 0 if most members are reached. */
+  /**
+   * Updates `reachesMost`. `margin` is positive if streams reach more than half of the live
+   * members, and 0 for exactly half.
+   */
   #update(margin: number, nowMs: number): void {
     if (margin > 0) this.#most = true
     if (margin >= 0) this.#fewSinceMs = null
     else {
       this.#fewSinceMs ??= nowMs
-      // A member that has never reached another one has no stream that could recover.
+      // Broken streams get `STREAM_FAILURE_MS` to recover, unless this member has never had a
+      // working one.
       if (!this.#hasReached || nowMs - this.#fewSinceMs >= STREAM_FAILURE_MS) this.#most = false
     }
   }

@@ -8,8 +8,8 @@
  * - A member sets the label of its own pod, and of each pod whose member it sees alive, whenever
  *   the API reports that it is missing. So a removal that arrives late does no lasting harm.
  *
- * Members take turns by name, so that one request is usually enough. A pod with the label is in the
- * Services only while it is ready.
+ * Members try it one after the other in the order of their names, so that one request is usually
+ * enough. A pod with the label is in the Services only while it is ready.
  *
  * A second label, which every new pod has too, leads another Service to the primary of the
  * unsharded databases. Only that primary changes it: it sets the label of its own pod, and once
@@ -29,11 +29,14 @@ export interface ServiceLabelParts {
   readonly logger: Logger
   readonly membership: Pick<Swim, 'self' | 'member' | 'members'>
   readonly calls: Pick<Relay, 'call' | 'handle'>
-  /** `undefined` if this member changes no labels. It still answers the others. */
+  /**
+   * The API for changing labels. `undefined` if this member changes none, and only confirms deaths
+   * for the others.
+   */
   readonly labels: PodLabels | undefined
-  /** The number of members that may be running, with this one. */
+  /** The number of members that may be running, including this one. */
   readonly size: () => number
-  /** Whether this member executes the requests of the unsharded databases. */
+  /** Whether this member is the primary of the unsharded databases. */
   readonly isPrimary: () => boolean
 }
 
@@ -42,10 +45,13 @@ interface Task {
   readonly pod: Pod
   readonly label: PodLabel
   readonly isSet: boolean
-  /** The death that calls for the removal of the label `service`. Otherwise `null`. */
+  /** The dead member whose pod must lose the label `service`. `null` for any other change. */
   readonly death: Member | null
   readonly sinceMs: number
-  /** The next attempt is not earlier. Infinite during one, and after a removal. */
+  /**
+   * The earliest time of the next attempt, in monotonic ms. Infinite during an attempt, and after a
+   * dead member's label was removed.
+   */
   notBeforeMs: number
   hasFailed: boolean
 }
@@ -62,7 +68,7 @@ const PROCESS = struct({ name: text, generation: u48 })
 export class ServiceLabel {
   readonly #parts: ServiceLabelParts
   #pods: readonly Pod[] = []
-  /** By name of the pod, for the labels `service` and `primary`. */
+  /** The pending changes of the labels `service` and `primary`, each by the name of the pod. */
   readonly #tasks = new Map<string, Task>()
   readonly #primaryTasks = new Map<string, Task>()
 
@@ -81,7 +87,10 @@ export class ServiceLabel {
       for (const name of tasks.keys()) if (!this.#pods.some((pod) => pod.name === name)) tasks.delete(name)
   }
 
-  /** Must be called after changes of pods and members, and once a second. O(members). */
+  /**
+   * Starts the label changes that are due. Must be called after changes of pods and members, and
+   * once a second. O(members).
+   */
   review(): void {
     if (this.#parts.labels === undefined) return
     const nowMs = this.#parts.clock.now()
@@ -90,7 +99,7 @@ export class ServiceLabel {
       if (task === null) this.#tasks.delete(pod.name)
       else {
         this.#tasks.set(pod.name, task)
-        // Another member has removed it.
+        // Another member has already removed the label of the dead member's pod.
         if (task.death !== null && pod.lacksLabel) task.notBeforeMs = Number.POSITIVE_INFINITY
         if (nowMs >= task.notBeforeMs && nowMs >= task.sinceMs + this.#waitMs(task)) this.#attempt(task)
       }
@@ -98,7 +107,10 @@ export class ServiceLabel {
     this.reviewPrimary()
   }
 
-  /** Must be called when routes have changed. O(members). */
+  /**
+   * Moves the label `primary` to this pod if this member is the primary of the unsharded databases.
+   * Must be called when routes have changed. O(members).
+   */
   reviewPrimary(): void {
     const { clock, isPrimary, labels, membership } = this.#parts
     if (labels?.hasPrimary !== true) return
@@ -106,7 +118,8 @@ export class ServiceLabel {
     const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && !own.isUnready
     for (const pod of this.#pods) {
       const member = membership.member(pod.name)
-      // A member that is out of reach may be the primary of another side, which keeps its label.
+      // An unreachable member keeps its label, because it may be the primary on the other side of a
+      // partition.
       const isOutOfReach = member?.meta.uid === pod.uid && member.state !== 'alive'
       const isWrong = pod === own ? pod.lacksPrimaryLabel : serves && !pod.lacksPrimaryLabel && !isOutOfReach
       if (!isWrong) {
@@ -134,7 +147,10 @@ export class ServiceLabel {
     return isSame ? known : newTask(pod, 'service', death === null, death, nowMs)
   }
 
-  /** The time that the members before this one have for a task. A pod sets its own label first. */
+  /**
+   * How long this member leaves a label change to the members before it in the order of names. A
+   * member sets the label of its own pod at once.
+   */
   #waitMs({ pod, death }: Task): number {
     const self = this.#parts.membership.self().name
     if (pod.name === self) return 0
@@ -152,7 +168,11 @@ export class ServiceLabel {
       })
   }
 
-  /** An isolated member declares the others dead one by one, so its own view is not enough. */
+  /**
+   * Asks the other members whether they also miss the dead member, and reports whether a majority
+   * does. This member's own view is not enough, because an isolated member declares all others
+   * dead.
+   */
   #confirm(death: Member, done: (isConfirmed: boolean) => void): void {
     const others = this.#alive()
     let missing = Math.floor(this.#parts.size() / 2)
@@ -170,7 +190,8 @@ export class ServiceLabel {
     const { clock, labels, logger } = this.#parts
     const { pod, label, isSet, death } = task
     labels?.set(pod, label, isSet, (failure) => {
-      // The change is repeated until the API reports it.
+      // A change is repeated until the watch of the pods shows it. Only the successful removal for
+      // a dead member is not.
       if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
       if (failure === null) logger.info({ pod: pod.name }, CHANGED[label][isSet ? 1 : 0])
       else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')

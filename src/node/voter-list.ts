@@ -3,7 +3,7 @@
  * discovery and gossip tell this member. `replication/ownership/electorate.ts` counts the votes.
  *
  * A voter is a member that is expected, whether it was met or not, or that may still be running.
- * The list errs towards more voters and towards `running`: both can only make this member refuse.
+ * The list errs towards more voters and towards `mayRun`: both can only make this member refuse.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
@@ -22,11 +22,11 @@ export interface VoterListParts {
 export class VoterList {
   readonly #parts: VoterListParts
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
-  /** By name or address of a running candidate: since when it runs, in ms of the clock. */
+  /** For each running candidate, by UID, name or address: since when it runs, in monotonic ms. */
   #runsSinceMs = new Map<string | null, number>()
   /** The names that this member has seen alive, until they are known to have ended. */
   readonly #met = new Set<string>()
-  /** When this member last learned that another process has ended, in ms of the clock. */
+  /** When this member last learned that another process has ended, in monotonic ms. */
   #endedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: VoterListParts) {
@@ -39,7 +39,8 @@ export class VoterList {
 
   discovered(snapshot: DiscoverySnapshot, nowMs: number): void {
     const { candidates, isLoaded } = this.#snapshot
-    // Only a pod that was listed can be found missing. The list may be older than other pods.
+    // A member has ended if its pod was in the previous list and is missing now. A pod that was
+    // never listed may be newer than the list.
     if (this.#parts.usesKubernetes && snapshot.isLoaded) {
       const uids = new Set(snapshot.candidates.map(({ uid }) => uid))
       for (const { name, uid } of candidates)
@@ -73,7 +74,8 @@ export class VoterList {
       else if (!this.#isRetired(name, member)) {
         const pod = pods.get(name)
         const isEnding = pod?.stopping === true && pod.uid === member.meta.uid
-        // One of two members is no majority, so its next process cannot write without this one.
+        // In a cluster of two, the member's next process cannot write without this one, because one
+        // of two is no majority.
         mayRun.set(name, !isEnding && names.size > 2 && this.#mayHaveStarted(pod, nowMs))
       }
     }
@@ -86,9 +88,9 @@ export class VoterList {
   }
 
   /**
-   * Whether a process that this member has not met may own slots. A new process first waits
-   * `startWaitMs` for the members that it cannot reach. Half of that is left for a late report.
-   * It does not wait if it has met a member, and one that has ended cannot tell of that any more.
+   * Whether a process that this member has not met may already own slots. A new process first waits
+   * `startWaitMs` for the members that it cannot reach, and half of that is assumed here, in case
+   * its start was reported late. It need not wait if it has met a member that has ended since.
    */
   #mayHaveStarted(pod: Candidate | undefined, nowMs: number): boolean {
     if (pod === undefined) return !this.#parts.usesKubernetes
