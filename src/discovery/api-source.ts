@@ -3,8 +3,8 @@
  * permission to `list` and `watch` pods and StatefulSets of one namespace is sufficient. Only the
  * Service label needs to `patch` pods.
  *
- * kubernetes.ts implements it. The callers have all timeouts. Callbacks come in a later turn of the
- * event loop, and never after `abort`.
+ * kubernetes.ts implements it. Timeouts are up to the callers. Callbacks come in a later turn of
+ * the event loop, and never after `abort`.
  */
 
 /** One collection of the API with a selector. */
@@ -23,9 +23,9 @@ export interface ApiFailure {
 }
 
 export interface ApiPage {
-  /** Unchecked items. */
+  /** The objects of the page, not yet validated. */
   readonly items: readonly unknown[]
-  /** The version at which a watch continues. Equal on every page of a list. */
+  /** The version from which a watch continues the list. Equal on every page of a list. */
   readonly resourceVersion: string
   /** The token for the next page. Empty on the last one. */
   readonly continueToken: string
@@ -38,14 +38,14 @@ export interface ApiEvent {
 }
 
 export interface WatchHandlers {
-  /** The server has accepted the watch. Called at most once, before any event. */
+  /** Called when the server has accepted the watch: at most once, and before any event. */
   opened(): void
   event(event: ApiEvent): void
-  /** The watch has ended. `null` if the server ended it normally. Called once. */
+  /** Called once when the watch has ended. `failure` is `null` if the server ended it normally. */
   ended(failure: ApiFailure | null): void
 }
 
-/** A running call. */
+/** A request to the Kubernetes API that is in progress. */
 export interface ApiCall {
   /** Ends the call and its connection. May be called twice, and after the end. */
   abort(): void

@@ -9,22 +9,28 @@ import type { ApiFailure } from './api-source.ts'
 
 /** A possible member. */
 export interface Candidate {
-  /** `null` if the source knows only addresses, except for this member. */
+  /**
+   * The name of the member. `null` if the source knows only addresses and the candidate is not this
+   * member.
+   */
   readonly name: string | null
   /** The address for gossip, or `null` if there is none yet. */
   readonly address: Address | null
   /** The UID of the pod. Empty if the source has none. */
   readonly uid: string
-  /** The pod is known not to run: it is not scheduled, not started, or has failed. */
+  /** Whether the pod is known not to run: it is not scheduled, not started, or has failed. */
   readonly isStopped: boolean
-  /** The pod is being deleted (`deletionTimestamp`). */
+  /** Whether the pod is being deleted, which its `deletionTimestamp` shows. */
   readonly stopping: boolean
-  /** The pod lacks the label `service`. */
+  /** Set if the pod lacks the label that the client Services select. */
   readonly lacksLabel?: true
-  /** Only if the label `primary` is configured: the pod lacks it, and the pod is not ready. */
+  /**
+   * Set if the pod lacks the label of the primary's Service, and if it is not ready. Both are
+   * absent unless that label is configured.
+   */
   readonly lacksPrimaryLabel?: true
   readonly isUnready?: true
-  /** The limit in the spec of the pod. Only for the pod of this process. */
+  /** The memory limit in the spec of the pod. Set only for the pod of this process. */
   readonly memoryLimitBytes?: number
 }
 
@@ -47,11 +53,14 @@ export interface DiscoveryEvents {
    * Called with the whole state after each change. Candidates stay while the source is unavailable.
    */
   changed(snapshot: DiscoverySnapshot): void
-  /** The pod with this UID was deleted. */
+  /** Called when the pod with this UID was deleted. */
   gone(name: string, uid: string): void
 }
 
-/** `service`: all client Services select it. `primary`: the Service of the primary also does. */
+/**
+ * The labels that route clients to a pod. All client Services select `service`, and the Service of
+ * the primary also selects `primary`.
+ */
 export type PodLabel = 'service' | 'primary'
 
 export interface PodLabels {
@@ -69,12 +78,13 @@ export interface PodLabels {
 }
 
 export interface Discovery {
-  /** Only with Kubernetes, and if a label is configured. */
+  /** Changes the labels of pods. Present only with Kubernetes, and if a label is configured. */
   readonly labels?: PodLabels | undefined
   /**
-   * Starts the source. Callbacks come later. Their exceptions are logged and do not end the source.
+   * Starts the source, which calls `events` in later turns. Their exceptions are logged and do not
+   * end the source.
    */
   start(events: DiscoveryEvents): void
-  /** No callback comes after this call. */
+  /** Stops the source. No callback comes after this call. */
   close(): void
 }

@@ -22,7 +22,7 @@ import type { Random } from '../lib/random.ts'
 import type { Address } from '../transport/transport.ts'
 import type { Candidate, Discovery, DiscoveryEvents } from './discovery.ts'
 
-/** DNS lookups. `done` is called once in a later turn. */
+/** The DNS lookups that discovery needs. Each calls `done` once, in a later turn. */
 export interface DnsResolver {
   /** The IPv4 and IPv6 addresses of a name. */
   addresses(name: string, done: (error: Error | null, hosts: readonly string[]) => void): void
@@ -44,7 +44,7 @@ export interface DnsDiscoveryOptions {
   /** This member's name. */
   readonly self: string
   /**
-   * The advertised host and all other addresses of this machine, to recognize this member in an
+   * The advertised host and all other addresses of this machine, to recognize this member in a DNS
    * response.
    */
   readonly advertiseHost: string
@@ -53,13 +53,16 @@ export interface DnsDiscoveryOptions {
   readonly gossipPort: number
 }
 
-/** Interval of lookups, with a random deviation of up to a quarter. */
+/** Interval of DNS lookups once another member is known, with a jitter of up to a quarter. */
 const ASK_MS = 10_000
 const ASK_ALONE_MS = 1_000
 const MIN_RETRY_MS = 250
 /** How long all responses must have only this member before it counts as alone. */
 const ALONE_AFTER_MS = 3_000
-/** Longer responses are cut, because every member knows the others. */
+/**
+ * Limit for the addresses of a DNS response. The rest is ignored, because every member knows the
+ * others.
+ */
 const MAX_ADDRESSES = 256
 
 export class DnsDiscovery implements Discovery {
@@ -69,7 +72,7 @@ export class DnsDiscovery implements Discovery {
   #timer: Timer | null = null
   #failures = 0
   #told = ''
-  /** Since when all responses have only this member. */
+  /** Since when all DNS responses have had only this member's address, or `null`. */
   #aloneSinceMs: number | null = null
   #closed = false
 
@@ -109,8 +112,8 @@ export class DnsDiscovery implements Discovery {
   }
 
   /**
-   * One lookup at a time, because each blocks a thread of the pool. Targets without an address are
-   * left out.
+   * Resolves the targets of SRV records, one at a time, because each lookup blocks a thread of the
+   * libuv pool. Targets without an address are left out.
    */
   #askTargets(services: readonly Service[], found: readonly Service[]): void {
     const [next, ...rest] = services
@@ -135,7 +138,10 @@ export class DnsDiscovery implements Discovery {
     this.#askIn(Math.min(ASK_MS, MIN_RETRY_MS * 2 ** Math.min(this.#failures++, 10)))
   }
 
-  /** `found` has IP addresses as names. */
+  /**
+   * Reports the result of a lookup and plans the next one. The `name` of each item is an IP
+   * address.
+   */
   #found(found: readonly Service[]): void {
     if (this.#closed) return
     if (found.length === 0) {
@@ -144,7 +150,8 @@ export class DnsDiscovery implements Discovery {
     }
     this.#failures = 0
     const { advertiseHost, clock, gossipPort } = this.#options
-    // With both IP versions, each member would be expected twice.
+    // Only addresses of this member's IP version are used if there are any. With both versions,
+    // each member would be expected twice.
     const alike = found.filter(({ name }) => isIPv6(name) === isIPv6(advertiseHost))
     const usable = alike.length > 0 ? alike : found
     const isOwn = ({ name, port }: Service): boolean => port === gossipPort && this.#ownHosts.has(name)
@@ -176,7 +183,10 @@ export class DnsDiscovery implements Discovery {
   }
 }
 
-/** Uses the configuration of the machine, including search domains and the hosts file. */
+/**
+ * A resolver that uses the configuration of the machine, including search domains and the hosts
+ * file.
+ */
 export function systemResolver(): DnsResolver {
   return {
     addresses: (name, done) => {

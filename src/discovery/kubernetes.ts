@@ -23,9 +23,9 @@ import type { Discovery, DiscoveryEvents, PodLabels } from './discovery.ts'
 import { ListWatch } from './list-watch.ts'
 import { type StateChange, StatefulSetPods } from './statefulset-pods.ts'
 
-/** Limit for a page of a hundred pods. */
+/** Limit for the response with one page of a list, which has up to a hundred pods. */
 const MAX_PAGE_BYTES = 32 * 1024 * 1024
-/** Limit for an event, which has one object. */
+/** Limit for one event of a watch, which contains one object. */
 const MAX_EVENT_BYTES = 4 * 1024 * 1024
 /** Limit for the message of an error response. */
 const MAX_REFUSAL_BYTES = 16 * 1024
@@ -42,7 +42,7 @@ export interface KubernetesDiscoveryOptions {
   readonly namespace: string
   /** The label selector for the pods, including this one. */
   readonly selector: string
-  /** The name of their StatefulSet. */
+  /** The name of the StatefulSet that the pods belong to. */
   readonly statefulSet: string
   /** The UID of this pod. */
   readonly selfUid: string
@@ -76,7 +76,8 @@ export class KubernetesDiscovery implements Discovery {
         hasPrimary: primaryLabel !== undefined,
         set: ({ name, uid }, label, isSet, done) => {
           const key = label === 'primary' ? (primaryLabel as string) : serviceLabel
-          // With the UID, the API refuses to change a later pod with this name.
+          // The patch includes the UID, so that the API refuses to change a later pod with the same
+          // name.
           const patch = { metadata: { uid, labels: { [key]: isSet ? 'true' : null } } }
           const end = (failure: ApiFailure | null): void => {
             timer.cancel()
@@ -136,8 +137,8 @@ export class KubernetesDiscovery implements Discovery {
   }
 
   /**
-   * Deleted pods are reported first, so that the listener knows about them before it gets a new pod
-   * with the same name.
+   * Reports a change to the listener. Deleted pods come first, so that the listener knows about
+   * them before it gets a new pod with the same name.
    */
   #tell(change: StateChange): void {
     for (const { name, uid } of change.gone) this.#call((events) => events.gone(name, uid))
@@ -150,7 +151,7 @@ export class KubernetesDiscovery implements Discovery {
     this.#call((events) => events.changed(snapshot))
   }
 
-  /** An exception of the listener does not affect later events. */
+  /** Calls the listener, and logs its exception so that later events are not affected. */
   #call(tell: (events: DiscoveryEvents) => void): void {
     if (this.#events === null) return
     try {
@@ -162,8 +163,8 @@ export class KubernetesDiscovery implements Discovery {
 }
 
 /**
- * The API server for the service account of this pod. Needs `list` and `watch` on pods and
- * StatefulSets of the namespace. Throws if this is not a pod.
+ * Accesses the API server with the service account of this pod, which needs `list` and `watch` on
+ * pods and StatefulSets of the namespace. Throws if the process does not run in a pod.
  */
 export function inClusterSource(): ApiSource {
   const config = new KubeConfig()
@@ -171,7 +172,10 @@ export function inClusterSource(): ApiSource {
   return kubernetesSource(config)
 }
 
-/** The API server of the current context. Throws if there is none, or if its address is invalid. */
+/**
+ * Accesses the API server of the current context of `config`. Throws if there is none, or if its
+ * address is invalid.
+ */
 export function kubernetesSource(config: KubeConfig): ApiSource {
   const server = config.getCurrentCluster()?.server
   if (server === undefined || !URL.canParse(server))
@@ -249,7 +253,8 @@ class ClientSource implements ApiSource {
     try {
       await this.#config.applyToHTTPSOptions(options)
       if (call.over) return
-      // The default agent would keep the first certificate authority.
+      // No shared agent is used, because it would keep the first certificate authority after a
+      // rotation.
       options.agent = false
       const request = (url.protocol === 'https:' ? https : http).request(url, options).end(patch)
       call.request = request
@@ -261,13 +266,13 @@ class ClientSource implements ApiSource {
         else readBody(response, MAX_REFUSAL_BYTES, call, (body) => call.end(readRefusal(response, body)))
       })
     } catch (error) {
-      // The token or certificate cannot be read or used.
+      // This is reached if the token or the certificate cannot be read or used.
       call.end({ status: 0, message: error instanceof Error ? error.message : String(error) })
     }
   }
 }
 
-/** One request. Ends once, and never after `abort`. */
+/** One request to the API. It reports its result once, and never after `abort`. */
 class Call<Result> implements ApiCall {
   request: http.ClientRequest | null = null
   over = false
@@ -289,7 +294,9 @@ class Call<Result> implements ApiCall {
   }
 }
 
-/** Reads the whole body. An incomplete or too long one ends the call. */
+/**
+ * Reads the whole body of a response. An incomplete or oversized body ends the call with a failure.
+ */
 function readBody(
   response: http.IncomingMessage,
   maxBytes: number,
@@ -310,7 +317,7 @@ function readBody(
   })
 }
 
-/** One JSON object per line. */
+/** Reads the events of a watch, which are one JSON object per line. */
 function readEvents(
   response: http.IncomingMessage,
   call: Call<ApiFailure | null>,

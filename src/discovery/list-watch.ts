@@ -30,23 +30,26 @@ const RESPONSE_TIMEOUT_MS = 15_000
  */
 const WATCH_SECONDS = 240
 const WATCH_JITTER_SECONDS = 30
-/** Time after its planned end at which a watch counts as dead. */
+/** A watch that is still open this long after its planned end counts as a dead connection. */
 const WATCH_GRACE_MS = 15_000
 /** Interval of complete lists, with a random deviation of up to a tenth. */
 const RELIST_MS = 300_000
 const MIN_BACKOFF_MS = 200
 const MAX_BACKOFF_MS = 10_000
-/** A watch of this duration resets the back-off. */
+/** A watch that has lasted this long counts as successful, and resets the backoff. */
 const GOOD_WATCH_MS = MAX_BACKOFF_MS
-/** The status for a version that the API no longer has. */
+/** The HTTP status for a resource version that the API no longer has. */
 const GONE = 410
-/** The server is overloaded. A list would cost it more than a watch. */
+/**
+ * The HTTP status of an overloaded server. The watch is then retried without a new list, which
+ * would cost the server more.
+ */
 const TOO_MANY_REQUESTS = 429
 
 export interface ListWatchEvents {
-  /** A complete list. */
+  /** Called with all objects of the collection after each complete list. */
   listed(items: readonly unknown[]): void
-  /** `ADDED`, `MODIFIED` or `DELETED`, in the order of the server. */
+  /** Called for each `ADDED`, `MODIFIED` or `DELETED` event, in the order of the server. */
   event(event: ApiEvent): void
 }
 
@@ -56,7 +59,7 @@ export interface ListWatchOptions {
   readonly logger: Logger
   readonly source: ApiSource
   readonly collection: ApiCollection
-  /** Exceptions are logged, and the event counts as delivered. */
+  /** The listener. If it throws, the exception is logged, and the event counts as delivered. */
   readonly events: ListWatchEvents
 }
 
@@ -72,11 +75,11 @@ export class ListWatch {
   /** The timeout of the running call, or the wait before the next one. */
   #timer: Timer | null = null
   #relistTimer: Timer | null = null
-  /** The version for the next watch, or `null` if a list is needed. */
+  /** The resource version from which the next watch starts, or `null` if a list is needed first. */
   #resourceVersion: string | null = null
   /** Failures since the last successful watch. */
   #failures = 0
-  /** Whether the last log message was a failure. */
+  /** Whether a failure was logged and the API has not responded since. */
   #troubled = false
 
   constructor(options: ListWatchOptions) {
@@ -92,7 +95,7 @@ export class ListWatch {
     this.#next()
   }
 
-  /** No event comes after this call, and no connection stays open. */
+  /** Stops listing and watching. No event comes after this call, and no connection stays open. */
   close(): void {
     this.#closed = true
     this.#drop()
@@ -125,7 +128,7 @@ export class ListWatch {
     this.#next()
   }
 
-  /** Starts the regular list and ends the current call or wait. */
+  /** Aborts the current call or wait, and starts the periodic complete list. */
   #relist(): void {
     this.#drop()
     this.#resourceVersion = null
@@ -139,7 +142,8 @@ export class ListWatch {
     this.#call = this.#source.watch(this.#collection, resourceVersion, timeoutSeconds, {
       opened: () => {
         this.#recovered()
-        // The server ends every watch, so a watch that continues is dead.
+        // The server ends every watch after its timeout, so one that stays open longer has a dead
+        // connection.
         this.#expect(timeoutSeconds * 1000 + WATCH_GRACE_MS, 'the watch did not end in time')
       },
       event: (event) => this.#apply(event),
@@ -177,8 +181,8 @@ export class ListWatch {
   }
 
   /**
-   * Continues after a wait that doubles with each failure, half of it random. `null`: the call
-   * ended normally.
+   * Continues after an exponential backoff with jitter. `failure` is `null` if the watch ended
+   * normally.
    */
   #retry(failure: ApiFailure | null): void {
     const waitMs =
@@ -200,7 +204,7 @@ export class ListWatch {
     })
   }
 
-  /** Ends the call and its timeout, or the wait. */
+  /** Aborts the current call and cancels its timeout, or cancels the wait before the next call. */
   #drop(): void {
     this.#call?.abort()
     this.#call = null
@@ -217,7 +221,7 @@ export class ListWatch {
     }
   }
 
-  /** The first failure is a warning. Repetitions are logged at debug level. */
+  /** Logs a failed request: the first one as a warning, and repetitions at debug level. */
   #failed(failure: ApiFailure, waitMs: number): void {
     const fields = {
       path: this.#collection.path,

@@ -1,6 +1,9 @@
 /** Reads the memory limit of the server from the spec of its pod. */
 
-/** The name of the server's container in the chart. A pod with one container may use another. */
+/**
+ * The name of the server's container in the Helm chart. In a pod with only one container, the name
+ * does not matter.
+ */
 const CONTAINER = 'jackdaw'
 
 /** A quantity of Kubernetes: a number with an exponent or a suffix. */
@@ -22,7 +25,10 @@ interface Container {
   readonly resources?: { readonly limits?: { readonly memory?: unknown } }
 }
 
-/** Takes the unchecked `spec.containers`. Returns bytes, or `null` without a valid limit. */
+/**
+ * The server's memory limit in bytes from an unvalidated `spec.containers`, or `null` without a
+ * valid limit.
+ */
 export function memoryLimitOf(containers: unknown): number | null {
   if (!Array.isArray(containers)) return null
   const all: readonly (Container | null)[] = containers

@@ -24,7 +24,7 @@ import type { Address } from '../transport/transport.ts'
 import type { Candidate, DiscoverySnapshot } from './discovery.ts'
 import { memoryLimitOf } from './memory-limit.ts'
 
-/** Limit for the number of replicas, because the names are listed. */
+/** Limit for `spec.replicas` of the StatefulSet, because a name is created for each replica. */
 const MAX_REPLICAS = 4096
 
 export interface StatefulSetPodsOptions {
@@ -36,28 +36,31 @@ export interface StatefulSetPodsOptions {
   readonly gossipPort: number
   /** The label that the client Services select, with the value `true`. */
   readonly serviceLabel?: string | undefined
-  /** The same for the Service of the primary. */
+  /** The label that the Service of the primary selects, with the value `true`. */
   readonly primaryLabel?: string | undefined
 }
 
-/** The pod with this UID was deleted. */
+/** A pod that is proven to be deleted. */
 export interface DeletedPod {
   readonly name: string
   readonly uid: string
 }
 
 export interface StateChange {
-  /** The snapshot has changed. */
+  /** Whether the result of `snapshot` has changed. */
   readonly changed: boolean
   readonly gone: readonly DeletedPod[]
 }
 
 export interface ListChange extends StateChange {
-  /** The list contained this pod, and every item had a UID. */
+  /**
+   * Whether the list contained this pod and every item had a UID. Only such a list proves that a
+   * missing pod was deleted.
+   */
   readonly isValid: boolean
 }
 
-/** Candidates of this source always have a name. */
+/** A candidate from Kubernetes, which always has a name. */
 interface Pod extends Candidate {
   readonly name: string
 }
@@ -99,11 +102,11 @@ export class StatefulSetPods {
   readonly #gossipPort: number
   readonly #serviceLabel: string | undefined
   readonly #primaryLabel: string | undefined
-  /** By name, which is unique in a namespace. */
+  /** The pods of the StatefulSet by name, which is unique in a namespace. */
   readonly #pods = new Map<string, Pod>()
-  /** A valid list was received. */
+  /** Whether a valid list of pods was received. */
   #podsListed = false
-  /** `null` until the StatefulSet was received. */
+  /** The names of the pods that the StatefulSet should have. `null` until it was received. */
   #wanted: readonly string[] | null = null
 
   /** Throws a `RangeError` if the UID of this pod is empty, because no list would be valid. */
@@ -116,13 +119,19 @@ export class StatefulSetPods {
     this.#primaryLabel = options.primaryLabel
   }
 
-  /** Loaded means both collections. With the pods alone, no member would be expected. */
+  /**
+   * The current state. It counts as loaded only with both the pods and the StatefulSet, because
+   * with the pods alone, no member would be expected.
+   */
   snapshot(): DiscoverySnapshot {
     if (!this.#podsListed || this.#wanted === null) return { candidates: [], wanted: [], isLoaded: false }
     return { candidates: [...this.#pods.values()], wanted: this.#wanted, isLoaded: true }
   }
 
-  /** `items` are all pods that match the selector, including other ones. O(items + known pods). */
+  /**
+   * Applies a complete list of the pods that match the selector, which may include pods of other
+   * owners. O(items + known pods).
+   */
   podsListed(items: readonly unknown[]): ListChange {
     const uids = items.map(readUid)
     const present = new Set(uids)
@@ -141,7 +150,8 @@ export class StatefulSetPods {
     for (const item of items) {
       const pod = this.#read(item)
       if (pod === null) continue
-      // Only a list that is not valid can contradict a known UID here.
+      // A known pod with another UID is kept. This happens only with an invalid list, because a
+      // valid one has removed that pod above.
       const known = this.#pods.get(pod.name)
       if (known !== undefined && (known.uid !== pod.uid || isSame(known, pod))) continue
       this.#pods.set(pod.name, pod)
@@ -150,7 +160,7 @@ export class StatefulSetPods {
     return { changed, gone, isValid }
   }
 
-  /** `ADDED` or `MODIFIED`. */
+  /** Applies an `ADDED` or `MODIFIED` event of a pod. */
   podSeen(object: unknown): StateChange {
     const pod = this.#read(object)
     if (pod === null) return UNCHANGED
@@ -163,24 +173,24 @@ export class StatefulSetPods {
     }
   }
 
-  /** `DELETED`. */
+  /** Applies a `DELETED` event of a pod. */
   podDeleted(object: unknown): StateChange {
     const pod = this.#read(object)
     if (pod === null) return UNCHANGED
-    // The name may already belong to a new pod.
+    // The UID is compared, because the name may already belong to a new pod.
     const changed = this.#pods.get(pod.name)?.uid === pod.uid
     if (changed) this.#pods.delete(pod.name)
     return { changed, gone: [{ name: pod.name, uid: pod.uid }] }
   }
 
   /**
-   * Any event of the StatefulSet. After its deletion, the last size stays valid, because the pods
-   * may continue to run.
+   * Applies any event of the StatefulSet. After its deletion, the last size stays valid, because
+   * the pods may continue to run.
    */
   statefulSetSeen(object: unknown): StateChange {
     const { metadata, spec } = (object ?? {}) as StatefulSetObject
     if (metadata?.name !== this.#statefulSet) return UNCHANGED
-    // The server sets the default, so an object without a size is invalid.
+    // The API server fills in the default of `replicas`, so an object without it is invalid.
     const replicas = spec?.replicas
     const first = spec?.ordinals?.start ?? 0
     if (!isCount(replicas) || !isCount(first) || replicas > MAX_REPLICAS) return UNCHANGED
@@ -191,7 +201,10 @@ export class StatefulSetPods {
     return { changed: true, gone: [] }
   }
 
-  /** `null` for other pods and invalid objects. */
+  /**
+   * Converts a pod object of the API. Returns `null` for invalid objects and for pods of other
+   * owners.
+   */
   #read(object: unknown): Pod | null {
     const { metadata, spec, status } = (object ?? {}) as PodObject
     const name = metadata?.name
@@ -203,7 +216,7 @@ export class StatefulSetPods {
     const memoryLimitBytes = uid === this.#selfUid ? memoryLimitOf(spec?.containers) : null
     return {
       name,
-      // Another pod may have the address of a finished one.
+      // A finished pod gets no address, because its IP may already belong to another pod.
       address: finished ? null : this.#address(status?.podIP),
       uid,
       isStopped: finished || (status?.phase === 'Pending' && !hasRun(status.containerStatuses)),
@@ -232,8 +245,8 @@ function readUid(object: unknown): string | null {
 }
 
 /**
- * A pod is `Pending` until its last container has started. This container may have been running for
- * long.
+ * Whether any container of the pod has run. A pod is `Pending` until its last container has
+ * started, so the server may already run in a pending pod.
  */
 function hasRun(containers: unknown): boolean {
   if (!Array.isArray(containers)) return false
