@@ -15,6 +15,7 @@ import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { Evictions } from '../../src/replication/memory/evictions.ts'
 import { MemoryPressure } from '../../src/replication/memory/memory-pressure.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
+import { AckWaiters } from '../../src/replication/replicas/ack-waiters.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
@@ -67,7 +68,8 @@ export class Scene {
     const rules = { invalidate: () => {} }
     const isClaimed = (): boolean => this.isClaimed
     this.streams = streams
-    this.unassigned = new UnassignedCopies(context, streams, isClaimed)
+    const ackWaiters = new AckWaiters(this.clock, replicas, this.table)
+    this.unassigned = new UnassignedCopies(context, { streams, replicas, ackWaiters, isClaimed })
     // The tests call `review` themselves.
     const unassigned = { reviewSoon: () => {} }
     const parts = { replicas, streams, pressure, transfer, unassigned, rules, isClaimed }
