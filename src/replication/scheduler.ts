@@ -13,7 +13,16 @@ import type { Volume } from './core/volume.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { LocalReplicas } from './local-replicas.ts'
 import type { MemoryPressure } from './memory/memory-pressure.ts'
-import { BEAT_MS, CHANGE_REVIEW_MS, FAST_TICKS_MS, OFFER_SCAN_MS, QUIET_REVIEW_MS, QUIET_TICK_MS, REVIEW_MS, TICK_MS } from './options.ts'
+import {
+  BEAT_MS,
+  CHANGE_REVIEW_MS,
+  FAST_TICKS_MS,
+  OFFER_SCAN_MS,
+  QUIET_REVIEW_MS,
+  QUIET_TICK_MS,
+  REVIEW_MS,
+  TICK_MS,
+} from './options.ts'
 import type { Failover } from './ownership/failover.ts'
 import type { Fence } from './ownership/fence.ts'
 import type { MajorityLease } from './ownership/majority-lease.ts'
@@ -90,8 +99,7 @@ export class Scheduler {
     const isBeat = isDue(replicas.quietBeatMs)
     // The message with the digests of the comparison also serves as the heartbeat.
     if (isBeat) replicas.compareInSync(nowMs)
-    for (const sender of replicas.all())
-      if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
+    for (const sender of replicas.all()) if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     transfer.checkPending(nowMs)
     const isOfferDue = (lifecycle.isStopping && !transfer.isPending) || (reviewsSlots && isDue(OFFER_SCAN_MS))
     if (isOfferDue && nowMs >= lifecycle.offersFromMs) transfer.offer(nowMs)
@@ -104,12 +112,7 @@ export class Scheduler {
 
   #isChanging(nowMs: number): boolean {
     const { failover, replicas, transfer } = this.#parts
-    return (
-      this.#context.leaving() ||
-      failover.unownedSlots > 0 ||
-      transfer.isPending ||
-      replicas.isChanging(nowMs)
-    )
+    return this.#context.leaving() || failover.unownedSlots > 0 || transfer.isPending || replicas.isChanging(nowMs)
   }
 
   #reviewPrimaries(nowMs: number, reviewsSlots: boolean): void {
