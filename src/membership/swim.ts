@@ -73,7 +73,7 @@ export interface SwimParts {
   readonly packets: PacketTransport
   readonly exchanges: ExchangeTransport
   readonly self: OwnIdentity
-  /** Members of other clusters are ignored. */
+  /** The id of this cluster. Messages from members of other clusters are ignored. */
   readonly clusterId: string
   /** A bit for each unsharded database. Members with another setting are ignored. Default: 0. */
   readonly unshardedDatabases?: number

@@ -34,7 +34,7 @@ export interface ClusterMembersOptions {
 }
 
 export class ClusterMembers implements Members {
-  /** The result of the last `refreshView`. */
+  /** The cluster view that the last `refreshView` has created. */
   view: ClusterView = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
   /** Whether the store had entries from disk at the start. */
   isRestored = false

@@ -64,7 +64,7 @@ import { PeerReachability } from './peer-reachability.ts'
 import { ServiceLabel } from './service-label.ts'
 
 export interface NodeOptions extends ClusterMembersOptions {
-  /** Streams of other clusters are rejected. */
+  /** The id of this cluster. Streams from members of other clusters are rejected. */
   readonly clusterId: string
   /** The addresses at which other members reach this one, for gossip and for streams. */
   readonly gossipAddress: Address
@@ -393,7 +393,7 @@ export class Node {
     this.#refreshView()
   }
 
-  /** Ends the pacing of transfers. */
+  /** Ends the pacing of slot transfers, so that a stopping member finishes in time. */
   hurry(): void {
     this.#replication.hurry()
   }

@@ -94,7 +94,7 @@ export class Ring {
     return name < other
   }
 
-  /** Computes the ranges now, so that the first read does not. */
+  /** Computes the slot ranges of the ring now, so that the first lookup is fast. */
   prepare(): void {
     this.rangeIndex(0)
   }

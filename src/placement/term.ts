@@ -53,7 +53,7 @@ export interface Term extends Stamp {
   readonly from?: Process
 }
 
-/** Positive if `a` wins. `null` loses against any term. */
+/** Positive if the term `a` wins over `b`. `null` loses against any term. */
 export function compareTerms(a: Term | null, b: Term | null): number {
   if (a === b) return 0
   if (a === null) return -1

@@ -267,7 +267,8 @@ export class LocalReplicas implements ReceiverEvents {
 
   /**
    * Compares the copies with the digests in their primary's stream, and follows that primary from
-   * here on. An equal copy is in sync, and one that should be equal but is not is emptied.
+   * here on. An equal copy is in sync. Any other is emptied, unless it is partial and has followed
+   * the stream without a gap.
    */
   #compare(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     const { table } = this.#context

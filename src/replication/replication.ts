@@ -396,7 +396,10 @@ export class Replication {
     this.#ackWaiters.waitForAck(slot, all, timeoutMs, done)
   }
 
-  /** Writes a no-op into the streams of the slot's replicas. */
+  /**
+   * Streams a no-op to the slot's replicas. Its acknowledgement proves that they still follow this
+   * primary.
+   */
   writeNoOp(slot: number): void {
     this.#replicas.writeNoOp(slot)
   }

@@ -32,12 +32,12 @@ export function discardUsedBuffers(stream: Duplex): void {
 
 function discardSent(stream: Duplex): void {
   const write = stream.write.bind(stream)
-  // gRPC calls only this form of `write`.
+  // Only this overload of `write` is wrapped, because gRPC calls no other.
   stream.write = ((frame: Buffer, written: Written): boolean => {
     if (frame.length < MIN_BYTES) return write(frame, written)
     return write(frame, (error) => {
       written(error)
-      // The socket of a broken stream may still refer to the frame.
+      // After an error the frame is not freed, because the socket may still refer to it.
       if (!error && !stream.destroyed) garbage.discard(frame.buffer)
     })
   }) as Duplex['write']

@@ -28,7 +28,7 @@ export interface PacketTransport {
    * frame.
    */
   readonly maxPacketBytes: number
-  /** Best effort. Network errors count as lost packets. */
+  /** Sends a packet, best effort. A network error counts as a lost packet. */
   send(to: Address, packet: Buffer): void
   /** Sets the single handler for incoming packets. The handler may keep the buffer. */
   onPacket(receive: (packet: Buffer, from: Address) => void): void

@@ -8,7 +8,7 @@ export function term(name: string, ms: number, hasQuorum: boolean = true, genera
   return { ...stamp, name, generation, hasQuorum, isProvisional: false, history }
 }
 
-/** `first`, as the term of a failover with a copy that has followed `source` until `forkStampMs`. */
+/** `first`, as the term of a failover whose copy has followed `source` until `forkStampMs`. */
 export function forked(first: Term, source: Term, forkStampMs: number): Term {
   const { name, generation } = source
   return {

@@ -51,7 +51,7 @@ export class Refutation {
   #refute(update: MemberRecord): void {
     const { awareness, events, logger, own } = this.#context
     const { incarnation, meta, state } = own.record
-    // The member is leaving and need not refute anything.
+    // A member that has left refutes nothing.
     if (state === 'left') return
     if (update.confirmedGone) {
       if (update.meta.uid === meta.uid) this.onReplaced()

@@ -9,7 +9,7 @@
  */
 import { PROBE_INTERVAL_MS, SUSPICION_MAX_MULTIPLIER, SUSPICION_MULTIPLIER } from '../options.ts'
 
-/** With fewer members, nobody is left to confirm a suspicion. */
+/** In a smaller cluster, a suspicion counts as confirmed from the start. */
 const MIN_MEMBERS_TO_CONFIRM = 4
 
 export class Suspicion {

@@ -21,7 +21,7 @@ import { sameProcess } from './peers.ts'
 export const Role = {
   /** This member is a replica, or has no copy. */
   None: 0,
-  /** The only role that executes requests. */
+  /** This member is the primary, the only role that executes requests. */
   Primary: 1,
   /** This member has transferred the slot, and the new owner has not confirmed that yet. */
   Migrating: 2,
@@ -186,7 +186,6 @@ export class SlotTable {
     return this.#roles[slot] === Role.Primary || this.#roles[slot] === Role.Migrating
   }
 
-  /** Number of slots that this member is primary of. */
   get primaries(): number {
     return this.primarySlots.size
   }

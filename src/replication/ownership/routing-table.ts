@@ -160,8 +160,7 @@ export class RoutingTableBroadcast {
 
   #read(from: PeerIdentity, body: Buffer): void {
     const { version, primaryVersion, rules, complete, primaries } = decodeTable(body)
-    // The rules are applied even if the version is known, because a new rule does not always raise
-    // the version.
+    // Rules are applied even from a known version, because they may be newer than its broadcast.
     for (const rule of rules) this.invalidate(rule)
     if (this.#has(from, version)) return
     const { members, table } = this.#context

@@ -57,7 +57,7 @@ interface PendingTransfer {
   readonly target: PeerIdentity
   readonly term: Term
   readonly slots: SlotSet
-  /** The accepted slots that did not fit into this batch. */
+  /** The slots that the target has accepted, but that did not fit into this batch. */
   readonly rest: SlotSet
   readonly sentMs: number
   asking: boolean
@@ -89,7 +89,7 @@ export class OwnershipTransfer {
   #nextNumber = 1
   transferredTotal = 0
   revertedTotal = 0
-  /** The longest time for which requests of a batch waited, in ms. */
+  /** The longest time for which requests have waited for the transfer of their slot, in ms. */
   longestPauseMs = 0
 
   constructor(context: Context, replicas: Replicas, streams: Pick<SlotStreams, 'transferred' | 'end'>) {

@@ -35,7 +35,7 @@ export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
 /** The header of a message: epoch, sequence, last sequence, stamp. */
 export const MESSAGE_HEADER_BYTES = 4 + 6 + 6 + 8
-/** The header of a frame: type and length. */
+/** The size of a frame's header: its type and its length. */
 export const FRAME_HEADER_BYTES = 5
 
 export interface DigestCheck {
@@ -232,7 +232,7 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** Returns the whole message and starts the next one. */
+  /** Returns the complete message with its header, and clears the writer for the next one. */
   finish(epoch: number, sequence: number, stamp: Stamp, progress: Progress, memory: MessagePool | null = null): Buffer {
     if (this.#changes.length > 0) this.#writer.u8(FrameType.Changes).block(this.#changes.view())
     if (this.#accesses.length > 0) this.#writer.u8(FrameType.Accesses).block(this.#accesses.view())
