@@ -5,6 +5,7 @@
 
 import { Command, CommanderError } from 'commander'
 import packageJson from '../../package.json' with { type: 'json' }
+import { addBackupRestoreCommands } from './backup-restore/backup-restore-commands.ts'
 import { addBenchCommand } from './bench-command.ts'
 import { addClusterCommand } from './cluster-command.ts'
 import { EXIT, type ExitCode, errorCodeOf, exitCodeOf, UsageError } from './exit-code.ts'
@@ -13,7 +14,6 @@ import { addServerCommands } from './server-commands.ts'
 import type { Shell } from './session.ts'
 import type { Terminal } from './terminal.ts'
 import { addTopCommand } from './top-command.ts'
-import { addTransferCommands } from './transfer-commands.ts'
 
 const FIRST_STEPS = `Jackdaw ${packageJson.version}, a replicated in-memory cache
 
@@ -56,7 +56,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   addClusterCommand(shell)
   addTopCommand(shell)
   addKeyCommands(shell)
-  addTransferCommands(shell)
+  addBackupRestoreCommands(shell)
   addBenchCommand(shell)
   try {
     refuseHostOption(program, argv)

@@ -35,7 +35,7 @@ export const ALSO_QUICK = [
   'test/integration/cli/cluster-command.test.ts',
   'test/integration/collections.test.ts',
   'test/integration/data-dir.test.ts',
-  'test/integration/transfer.test.ts',
+  'test/integration/backup-restore.test.ts',
 ]
 
 /** Unit tests that take several seconds, mostly to reach a limit. Others cover their parts. */

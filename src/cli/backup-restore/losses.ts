@@ -1,7 +1,7 @@
 /** Losses: what a transfer leaves out. Each is named at once, so that no list of them grows. */
-import { EXIT, type ExitCode } from './exit-code.ts'
-import { toJsonBytes } from './json-bytes.ts'
-import type { Terminal } from './terminal.ts'
+import { EXIT, type ExitCode } from '../exit-code.ts'
+import { toJsonBytes } from '../json-bytes.ts'
+import type { Terminal } from '../terminal.ts'
 
 export interface Loss {
   /** What is missing and why, as in `stored without its tags`. Never contains a value. */

@@ -11,8 +11,8 @@
  * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`.
  * Without the last one, the export was interrupted. Other programs need to write neither.
  */
-import { refusalOfTags } from '../model/tags.ts'
-import { fromJsonBytes, toJsonBytes } from './json-bytes.ts'
+import { refusalOfTags } from '../../model/tags.ts'
+import { fromJsonBytes, toJsonBytes } from '../json-bytes.ts'
 
 type DumpKind = (typeof KINDS)[number]
 

@@ -2,11 +2,11 @@
  * Export of Redis and Valkey, which have no command for it. Keys are scanned and read one by one:
  * in each database of a server, or on each primary of a cluster.
  */
-import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../client/index.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
+import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../../client/index.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { isUnknownCommand } from '../foreign-server.ts'
 import { type DumpEntry, expiryOf } from './dump-line.ts'
 import type { Export, ExportPage } from './export-page.ts'
-import { isUnknownCommand } from './foreign-server.ts'
 import type { OnLoss } from './losses.ts'
 
 export type OpenClient = (changes: ClientOptions) => JackdawClient

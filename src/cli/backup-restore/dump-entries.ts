@@ -1,8 +1,9 @@
 /** Reads entries in any format that `import` accepts: an export, or an RDB file of Redis. */
+
+import { UsageError } from '../exit-code.ts'
+import { decompressed, peek } from './backup-files.ts'
 import { boundedLines } from './bounded-lines.ts'
 import { type DumpEntry, readDumpLine } from './dump-line.ts'
-import { UsageError } from './exit-code.ts'
-import { decompressed, peek } from './export-files.ts'
 import type { OnLoss } from './losses.ts'
 import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
 

@@ -5,12 +5,12 @@
  *
  * `foreign-export.ts` reads Redis and Valkey.
  */
-import { type JackdawClient, type Reply, ServerError } from '../client/index.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
+import { type JackdawClient, type Reply, ServerError } from '../../client/index.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { isUnknownCommand } from '../foreign-server.ts'
 import { type DumpEntry, writeDumpLine, writeDumpMark } from './dump-line.ts'
 import type { Export, ExportPage } from './export-page.ts'
 import { exportCluster, exportServer, type OpenClient } from './foreign-export.ts'
-import { isUnknownCommand } from './foreign-server.ts'
 import type { OnLoss } from './losses.ts'
 import { withRetries } from './retries.ts'
 

@@ -5,12 +5,12 @@
  * If the server refuses an entry, the import stores as much of it as it can, reports the loss, and
  * goes on. Only errors that no entry could pass end it, such as a wrong password.
  */
-import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../client/index.ts'
-import { MalformedError } from '../lib/bytes.ts'
+import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../../client/index.ts'
+import { MalformedError } from '../../lib/bytes.ts'
+import { UsageError } from '../exit-code.ts'
+import { isTooLarge, isUnknownCommand, isUnreadableDump } from '../foreign-server.ts'
 import type { DumpEntry } from './dump-line.ts'
 import { isCollection, isStream, storeByItems, storeStream } from './dumped-collection.ts'
-import { UsageError } from './exit-code.ts'
-import { isTooLarge, isUnknownCommand, isUnreadableDump } from './foreign-server.ts'
 import type { OnLoss } from './losses.ts'
 import { typeNameOf } from './rdb-file.ts'
 import { withRetries } from './retries.ts'

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readDumpLine, writeDumpLine, writeDumpMark } from '../../src/cli/dump-line.ts'
+import { readDumpLine, writeDumpLine, writeDumpMark } from '../../../src/cli/backup-restore/dump-line.ts'
 
 const test = suite('cli: dump line')
 

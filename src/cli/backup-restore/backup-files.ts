@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type Duplex, Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip, createGzip, createZstdCompress, createZstdDecompress } from 'node:zlib'
-import { UsageError } from './exit-code.ts'
+import { UsageError } from '../exit-code.ts'
 
 const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
 const PARTIAL = '.partial'

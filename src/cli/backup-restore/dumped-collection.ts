@@ -3,16 +3,16 @@
  * larger than an argument may be, or has a format that the server does not know. Other clients can
  * see a part of the collection until the last command.
  */
-import { type Argument, type JackdawClient, ServerError } from '../client/index.ts'
-import { ByteReader, MalformedError } from '../lib/bytes.ts'
-import { SeededRandom, shuffle } from '../lib/random.ts'
-import { formatStreamId, STREAM_ID_BYTES } from '../model/stream-id.ts'
-import { readIntset, readListpack, readZiplist, readZipmap } from '../rdb/compact-lists.ts'
-import { crc64 } from '../rdb/crc64.ts'
-import { readStream, STREAM_TYPES, type StreamEnd, type StreamEntry, type StreamGroup } from '../rdb/stream.ts'
-import { readLength, readString } from '../rdb/strings.ts'
+import { type Argument, type JackdawClient, ServerError } from '../../client/index.ts'
+import { ByteReader, MalformedError } from '../../lib/bytes.ts'
+import { SeededRandom, shuffle } from '../../lib/random.ts'
+import { formatStreamId, STREAM_ID_BYTES } from '../../model/stream-id.ts'
+import { readIntset, readListpack, readZiplist, readZipmap } from '../../rdb/compact-lists.ts'
+import { crc64 } from '../../rdb/crc64.ts'
+import { readStream, STREAM_TYPES, type StreamEnd, type StreamEntry, type StreamGroup } from '../../rdb/stream.ts'
+import { readLength, readString } from '../../rdb/strings.ts'
+import { isTooLarge } from '../foreign-server.ts'
 import type { DumpEntry } from './dump-line.ts'
-import { isTooLarge } from './foreign-server.ts'
 
 /** The arguments for one item. */
 type Words = readonly (Buffer | string)[]

@@ -8,12 +8,12 @@
  * DUMP without its end. So values are not decoded here, only their length is found, and the server
  * restores them. The memory is limited to the largest value.
  */
-import { ByteReader, MalformedError } from '../lib/bytes.ts'
-import { Crc64, crc64 } from '../rdb/crc64.ts'
-import { STREAM_TYPES } from '../rdb/stream.ts'
-import { readLength, readString, skipStringHead } from '../rdb/strings.ts'
+import { ByteReader, MalformedError } from '../../lib/bytes.ts'
+import { Crc64, crc64 } from '../../rdb/crc64.ts'
+import { STREAM_TYPES } from '../../rdb/stream.ts'
+import { readLength, readString, skipStringHead } from '../../rdb/strings.ts'
+import { UsageError } from '../exit-code.ts'
 import { type DumpEntry, expiryOf } from './dump-line.ts'
-import { UsageError } from './exit-code.ts'
 import type { OnLoss } from './losses.ts'
 
 export const RDB_MAGIC_BYTES = 9

@@ -1,14 +1,8 @@
 /** The commands `export` and `import`, also called `backup` and `restore`. */
-import type { JackdawClient } from '../client/index.ts'
-import { readEntries } from './dump-entries.ts'
-import { Evictions } from './evictions.ts'
-import { type ExitCode, UsageError } from './exit-code.ts'
-import { dumpLines, openExport } from './export.ts'
-import { isFolder, openFile, writeToFolder, writeWhole } from './export-files.ts'
-import { type ImportCounts, importEntries } from './import.ts'
-import { Losses } from './losses.ts'
-import { wholeNumber } from './number-argument.ts'
-import { startProgress } from './progress.ts'
+import type { JackdawClient } from '../../client/index.ts'
+import { type ExitCode, UsageError } from '../exit-code.ts'
+import { wholeNumber } from '../number-argument.ts'
+import { startProgress } from '../progress.ts'
 import {
   type AckOptions,
   acknowledged,
@@ -17,13 +11,19 @@ import {
   type Session,
   type Shell,
   withClient,
-} from './session.ts'
+} from '../session.ts'
+import { dumpLines, openExport } from './backup.ts'
+import { isFolder, openFile, writeToFolder, writeWhole } from './backup-files.ts'
+import { readEntries } from './dump-entries.ts'
+import { Evictions } from './evictions.ts'
+import { Losses } from './losses.ts'
+import { type ImportCounts, importEntries } from './restore.ts'
 
 interface ExportOptions {
   readonly keep?: number
 }
 
-export function addTransferCommands(shell: Shell): void {
+export function addBackupRestoreCommands(shell: Shell): void {
   clientCommand(shell, 'export [file]', 'write all entries to a file, a new file in a folder, or stdout')
     .alias('backup')
     .option('--keep <n>', 'in a folder: delete all but the newest n files', wholeNumber(1, Number.MAX_SAFE_INTEGER))

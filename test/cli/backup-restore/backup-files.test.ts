@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readEntries } from '../../src/cli/dump-entries.ts'
-import { type DumpEntry, writeDumpLine, writeDumpMark } from '../../src/cli/dump-line.ts'
-import { UsageError } from '../../src/cli/exit-code.ts'
-import { openFile, writeToFolder, writeWhole } from '../../src/cli/export-files.ts'
+import { openFile, writeToFolder, writeWhole } from '../../../src/cli/backup-restore/backup-files.ts'
+import { readEntries } from '../../../src/cli/backup-restore/dump-entries.ts'
+import { type DumpEntry, writeDumpLine, writeDumpMark } from '../../../src/cli/backup-restore/dump-line.ts'
+import { UsageError } from '../../../src/cli/exit-code.ts'
 
 const test = suite('cli: files of exports')
 

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { boundedLines, type Line } from '../../src/cli/bounded-lines.ts'
+import { boundedLines, type Line } from '../../../src/cli/backup-restore/bounded-lines.ts'
 
 const test = suite('cli: bounded lines')
 

@@ -3,7 +3,7 @@
  * fill the memory.
  */
 import { isUtf8 } from 'node:buffer'
-import { UsageError } from './exit-code.ts'
+import { UsageError } from '../exit-code.ts'
 
 export interface Line {
   readonly text: string
