@@ -9,10 +9,7 @@
  * of the server and is destroyed with the second one.
  */
 import assert from 'node:assert/strict'
-// biome-ignore lint/style/noRestrictedImports: a socket never blocks
-import { writeSync } from 'node:fs'
 import { type BoundSocket, Socket } from 'node:net'
-import { TLSSocket } from 'node:tls'
 
 /** Size of one read, the same as in Node.js. */
 const READ_BYTES = 64 * 1024
@@ -62,21 +59,6 @@ export class SharedReadBuffer implements SocketReader {
     const socket = new Socket({ handle, onread, allowHalfOpen: true })
     socket.on('close', () => accepted.destroy())
     return socket
-  }
-}
-
-/**
- * Writes as much of `buffer[start, end)` as the kernel accepts now, and returns the start of the
- * rest. The caller passes the rest to `socket.write`, which also reports errors. This is faster
- * than `socket.write` alone, which allocates a view and a native request for each call.
- */
-export function writeAtOnce(socket: Socket, buffer: Buffer, start: number, end: number): number {
-  const fd = (socket as unknown as { readonly _handle?: { readonly fd: number } | null })._handle?.fd ?? -1
-  if (fd < 0 || socket instanceof TLSSocket || !socket.writable || socket.writableLength > 0) return start
-  try {
-    return start + writeSync(fd, buffer, start, end - start)
-  } catch {
-    return start
   }
 }
 

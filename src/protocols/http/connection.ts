@@ -20,7 +20,7 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
 import type { Room } from '../connections/room-queue.ts'
-import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
+import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { rethrowIfFatal } from '../requests/fault-barrier.ts'
 import { errorResponse } from './error-response.ts'
@@ -316,9 +316,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
 
   take(buffer: Buffer, start: number, end: number, release?: () => void): boolean {
     const { socket } = this
-    const sent = writeAtOnce(socket, buffer, start, end)
-    if (sent === end || !socket.writable) return true
-    const bytes = buffer.subarray(sent, end)
+    if (start === end || !socket.writable) return true
+    const bytes = buffer.subarray(start, end)
     // Bytes that must queue behind an earlier write are copied, so that the shared response buffer
     // can be reused. Over TLS, every write is asynchronous and needs the copy.
     const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)

@@ -29,7 +29,7 @@ import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/c
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
 import type { Room } from '../connections/room-queue.ts'
-import { type SocketReader, sentBytes, writeAtOnce } from '../connections/shared-read-buffer.ts'
+import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
@@ -443,13 +443,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Writes to the socket. Returns whether the buffer may be overwritten at once. */
   #write(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    const start = writeAtOnce(socket, buffer, 0, end)
-    if (start === end) return true
     // Copy a write that has to wait, so that a client that does not read occupies at most one reply
     // buffer. Over TLS every write completes later, so it is always copied.
     const isCopied = socket.writableLength > 0 || this.#encrypted
-    if (isCopied) socket.write(Buffer.from(buffer.subarray(start, end)))
-    else socket.write(buffer.subarray(start, end))
+    if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
+    else socket.write(buffer.subarray(0, end))
     return isCopied || socket.writableLength === 0
   }
 
