@@ -1,4 +1,5 @@
 /** All ways to start a server use the same Node.js, with the same flags. */
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,6 +19,24 @@ test('npm start and the image use the flags of node-flags.ts', () => {
     assert.ok(scripts['start']?.split(' ').includes(flag), `npm start has no ${flag}`)
     assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
+})
+
+test('V8 accepts the flags, and runs the kind of collection that the server asks for', () => {
+  const program = `
+    import { constants, PerformanceObserver } from 'node:perf_hooks'
+    import { processHeap } from '${new URL('../../src/lib/garbage.ts', import.meta.url)}'
+    const entries = []
+    new PerformanceObserver((list) => entries.push(...list.getEntries())).observe({ type: 'gc' })
+    for (const type of ['minor', 'major']) {
+      const fromMs = performance.now()
+      processHeap(() => 0).collect(type)
+      // Node.js reports a collection two turns of the event loop later.
+      for (let turn = 0; turn < 5; turn++) await new Promise(setImmediate)
+      const kinds = new Set(entries.filter(({ startTime }) => startTime >= fromMs).map(({ detail }) => detail.kind))
+      console.log(type, kinds.size > 0, kinds.has(constants.NODE_PERFORMANCE_GC_MAJOR))
+    }`
+  const output = execFileSync(process.execPath, [...NODE_FLAGS, '--input-type=module', '--eval', program])
+  assert.is(String(output), 'minor true false\nmajor true true\n')
 })
 
 test('every stage of the image has the version of Node.js that the tests run on', () => {
