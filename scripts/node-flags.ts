@@ -1,5 +1,5 @@
 /**
- * Node's flags for a server. `Dockerfile` and `npm start` repeat them, and a test compares them.
+ * Node's flags for a server. `Dockerfile` repeats them, and a test compares them.
  *
  * The semi-spaces of the young generation have 2 MiB instead of 16. The buffers of messages between
  * members are mostly outside the heap, and only a collection of the young generation frees them. If

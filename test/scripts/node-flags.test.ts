@@ -8,17 +8,24 @@ import { MALLOC_VARIABLES, NODE_FLAGS } from '../../scripts/node-flags.ts'
 const test = suite('Node.js flags')
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
-test('npm start and the image use the flags of node-flags.ts', () => {
-  const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
+test('the image uses the flags of node-flags.ts', () => {
   const options = /NODE_OPTIONS="(.*)"/.exec(read('Dockerfile'))?.[1]?.split(' ') ?? []
   const argv = JSON.parse(/^ENTRYPOINT (.*)/m.exec(read('Dockerfile'))?.[1] ?? '') as string[]
   const entryFlags = argv.slice(1, -1)
   const fillsCache = `RUN ${['node', ...entryFlags].join(' ')} main.js --version`
   assert.ok(read('Dockerfile').includes(fillsCache), 'the compile cache is filled with other flags')
   for (const flag of NODE_FLAGS) {
-    assert.ok(scripts['start']?.split(' ').includes(flag), `npm start has no ${flag}`)
     assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
+})
+
+test('npm start prints no flags, and runs the server with all of them', () => {
+  const { scripts } = JSON.parse(read('package.json')) as { scripts: { start: string } }
+  assert.not.ok(NODE_FLAGS.some((flag) => scripts.start.includes(flag)))
+  const report = '--import=data:text/javascript,process.on("exit",()=>console.log(...process.execArgv))'
+  const argv = [report, ...scripts.start.split(' ').slice(1), '--version']
+  const output = String(execFileSync(process.execPath, argv, { cwd: new URL('../..', import.meta.url) }))
+  for (const flag of NODE_FLAGS) assert.ok(output.includes(flag), `npm start has no ${flag}`)
 })
 
 test('V8 accepts the flags, and runs the kind of collection that the server asks for', () => {
