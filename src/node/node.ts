@@ -385,7 +385,8 @@ export class Node {
     if (this.#leaving && (this.#decommissioned || !decommissioned)) return
     this.#leaving = true
     this.#decommissioned ||= decommissioned
-    this.#parts.logger.info({ decommissioned: this.#decommissioned }, 'draining: transferring slots')
+    if (this.#membership.members().length > 0)
+      this.#parts.logger.info({ decommissioned: this.#decommissioned }, 'draining: transferring slots')
     this.#members.memberUp(this.#options.name, this.#decommissioned)
     this.#membership.updateMeta({ leaving: true, decommissioned: this.#decommissioned })
     this.#clusterInfo.changed()

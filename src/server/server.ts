@@ -270,7 +270,10 @@ export class Server {
     const { drainMs, stopTimeoutMs } = this.#options
     const deadlineMs = this.#clock.now() + stopTimeoutMs - LEAVE_MS - CLOSING_MS
     this.#draining = true
-    this.#logger.info({ drainMs, stopTimeoutMs }, 'stopping: draining connections and transferring slots')
+    const isSingle = (): boolean => this.#node.clusterInfo.members().length === 1
+    const wasSingle = isSingle()
+    const message = wasSingle ? 'stopping' : 'stopping: draining connections and transferring slots'
+    this.#logger.info({ drainMs, stopTimeoutMs }, message)
     this.#protocolServers.drain()
     this.#node.leave(false)
     this.#clock.after(Math.max(0, stopTimeoutMs - HURRY_MS), () => this.#node.hurry())
@@ -281,7 +284,8 @@ export class Server {
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
     await new Promise<void>((resolve) => this.#node.stop(LEAVE_MS, resolve))
     await this.#close()
-    if (all) this.#logger.info({ all }, 'stopped: all slots transferred')
+    if (wasSingle && isSingle()) this.#logger.info({}, 'stopped')
+    else if (all) this.#logger.info({ all }, 'stopped: all slots transferred')
     else this.#logger.warn({ all }, 'stopped: some slots could not be transferred')
     return all
   }

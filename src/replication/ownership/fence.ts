@@ -148,7 +148,7 @@ export class Fence {
     const fenceMs = awayMs >= LONG_PAUSE_MS ? LONG_FENCE_MS : FENCE_MS
     const untilMs = nowMs + fenceMs
     this.#untilMs = untilMs
-    logger.warn(fields, message)
+    if (this.#context.view().ring.names.length > 1) logger.warn(fields, message)
     this.#ask(slots, untilMs)
     clock.after(fenceMs, () => this.#context.routesChangedSoon())
   }
