@@ -47,7 +47,7 @@ const SHAPES: Readonly<Record<string, Shape>> = {
   '300 of 600 B': { items: 300, bytesOf: () => 600 },
   '50 of 10 kB': { items: 50, bytesOf: () => 10_000 },
   '1,000 of 12 B to 5 kB': { items: 1000, bytesOf: (i) => (i % 50 === 0 ? 5000 : 12 + ((i * 37) % 200)) },
-  '2,000 of 12 B (no goal)': { items: 2000, bytesOf: () => 12 },
+  '2,000 of 12 B': { items: 2000, bytesOf: () => 12 },
 }
 
 const pairOf = (text: string): Command => [text.slice(0, FIELD_BYTES), text.slice(FIELD_BYTES)]

@@ -68,7 +68,7 @@ async function bytesPerHash(subject: Subject): Promise<number> {
 async function hashes(): Promise<void> {
   const [own, rival] = [await bytesPerHash(jackdaw('resp')), await bytesPerHash(valkeyServer())]
   printTable({
-    'bytes per hash': { Jackdaw: own, 'valkey-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 },
+    'bytes per hash': { Jackdaw: own, 'valkey-server': rival, ratio: (own / rival).toFixed(2) },
   })
 }
 

@@ -88,7 +88,7 @@ export async function measureHttp(
     title: 'One member: HTTP',
     text:
       `wrk on one core, ${CONNECTIONS} persistent connections, ${KEYS.toLocaleString('en')} keys in random order, responses of 100 B. nginx stores no keys. It ` +
-      'always returns the same 100 B and shows the limit of the machine. Goal: 1.3 x Go, and 0.3 x Go for 1 MB.',
+      'always returns the same 100 B and shows the limit of the machine.',
     head: ['', 'requests/s', 'x Go net/http', 'p99, ms', 'CPU µs per request'],
     rows: [
       ...subjects.map((subject) => row(GET_KEY, subject, subject === rival ? null : rival)),

@@ -3,6 +3,9 @@ import { readFileSync } from 'node:fs'
 import type { Results } from '../test/e2e/report.ts'
 import { decimals, type Section } from './report.ts'
 
+/** The notes of a scenario that say what clients noticed. The report has all notes. */
+const NOTICED = /^(?:longest time .* during|failed |writes lost|keys lost|milliseconds in which|seconds from)/
+
 export function loadSection(file: string): Section {
   return {
     title: 'Under the load of fortio',
@@ -23,8 +26,12 @@ export function scenarioSection(file: string): Section {
   return {
     title: 'Scenarios',
     text: `${passed} of ${scenarios.length} scenarios passed.`,
-    head: ['', 'passed', 'measured'],
-    rows: scenarios.map(({ name, error, notes }) => [name, error === null ? 'yes' : '**no**', notes.join('<br>')]),
+    head: ['', 'passed', 'what clients noticed'],
+    rows: scenarios.map(({ name, error, notes }) => [
+      name,
+      error === null ? 'yes' : '**no**',
+      notes.filter((note) => NOTICED.test(note)).join('<br>'),
+    ]),
     notes: leftOut.map(({ name, reason }) => `Left out: ${name} (${reason}).`),
   }
 }

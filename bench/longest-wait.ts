@@ -114,7 +114,7 @@ export async function measureLongestWait(
     title: 'The longest wait of another client',
     text:
       `One client sends PING every 5 ms while another one does what the row says, in a store of ${MAX_MEMORY_MIB} MiB with ${entries.toLocaleString('en')} ` +
-      'entries. The longest wait in ms: the median of the rounds, and the most. The goal is 50 ms.',
+      'entries. The longest wait in ms: the median of the rounds, and the most.',
     head: ['', ...names.flatMap((name) => [`${name}, median`, `${name}, most`])],
     rows: CASES.map(({ name }) => [
       name,

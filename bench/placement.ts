@@ -12,7 +12,6 @@ const KEYS = 100_000
 const LOOKUPS = 20_000_000
 const RIVAL_LOOKUPS = 1_000_000
 const QUICK_SHARE = 20
-const GOAL = 10_000_000
 const SIZES = [3, 50]
 
 export function measurePlacement({ quick, rounds }: Plan): Section {
@@ -44,13 +43,12 @@ export function measurePlacement({ quick, rounds }: Plan): Section {
       `${(median(own) / 1e6).toFixed(1)} M`,
       thousands(median(others)),
       ratioText(ratios),
-      `>= ${GOAL / 1e6} M: ${median(own) >= GOAL ? 'met' : 'missed'}`,
     ]
   })
   return {
     title: 'Placement: look-ups',
     text: `From the bytes of a key to the name of its preferred primary: ${KEYS.toLocaleString('en')} keys of about 15 bytes, one thread, medians of ${rounds} rounds. \`hashring\` looks up each key on its own ring.`,
-    head: ['members', 'look-ups per second', 'hashring', 'ratio', 'goal'],
+    head: ['members', 'look-ups per second', 'hashring', 'ratio'],
     rows,
     notes: [],
   }

@@ -24,8 +24,7 @@ const RUNS = {
       quick: '--entries 200000',
       core: SERVER_CORE,
       text:
-        'the file explains each row. Goals: pauses under churn of at most 5 ms (p99.9) and 20 ms (maximum), ' +
-        'and a first page of 100 keys within 5 ms.',
+        'the file explains each row.',
     },
   ],
   disk: [
@@ -35,8 +34,7 @@ const RUNS = {
       quick: '--entries 200000',
       core: SERVER_CORE,
       text:
-        'the file explains each row. Goals: 400,000 entries per second recovered, at most three times the size of ' +
-        'the data, and turns of the event loop of at most 1 ms (p99.9) and 20 ms (worst).',
+        'the file explains each row.',
     },
   ],
   collections: [
@@ -49,7 +47,7 @@ const RUNS = {
       title: 'The change stream',
       command: 'collections.ts --only observer',
       quick: '--rounds 1',
-      text: 'CPU time of a pipelined SET, without and with another member that observes the changes. Goal: at most 1.15 at the primary.',
+      text: 'CPU time of a pipelined SET, without and with another member that observes the changes.',
     },
     {
       title: 'Pauses for a large set',
@@ -63,7 +61,7 @@ const RUNS = {
       command: 'collection-sizes.ts',
       text:
         'bytes in Jackdaw / in Valkey, at the worst moment while a collection of these items is created, grows or ' +
-        'shrinks to this length. Goal: at most 1.5 from 1 kB on, if the items average 64 bytes or more.',
+        'shrinks to this length.',
     },
   ],
   invalidation: [
@@ -72,13 +70,12 @@ const RUNS = {
       command: 'invalidation-cluster.ts',
       quick: '--entries 100000',
       text:
-        'three members have ten million keys, and one million are invalidated. The pause is the longest PING. ' +
-        'Goals: invisible after 50 ms, removed after 10 s, and pauses of at most 20 ms.',
+        'three members have ten million keys, and one million are invalidated. The pause is the longest PING.',
     },
     {
       title: 'Invalidation by prefix in one store',
       command: 'invalidation.ts --entries 1000000',
-      text: 'a tenth of the keys is invalidated. Goals: rules make a GET at most 10 % slower, and a step takes at most 20 ms.',
+      text: 'a tenth of the keys is invalidated.',
     },
     {
       title: 'Invalidation by tag in one store',
@@ -92,7 +89,7 @@ const RUNS = {
       title: 'Time until data is shown',
       command: 'console.ts',
       quick: '--keys 50000',
-      text: 'Chromium loads each view five times from one member with a million keys. Goal: 300 ms.',
+      text: 'Chromium loads each view five times from one member with a million keys.',
     },
     {
       title: 'Cost of the samples',
@@ -104,9 +101,9 @@ const RUNS = {
   scale: [
     {
       title: 'From 3 to 100 members',
-      command: 'scale.ts --no-limits',
+      command: 'scale.ts',
       quick: '--members 3,10',
-      text: 'one run of each size. Goals: turns of at most 50 ms, and at most 250 idle messages a second.',
+      text: 'one run of each size.',
     },
   ],
 } satisfies Record<string, readonly Run[]>

@@ -92,8 +92,7 @@ export async function measureResp(
       'Requests per second, the ratio of both servers (median, minimum and maximum of the rounds), p99 in ms, ' +
       'and CPU time of the server in µs per request. EVALSHA runs the script with which lock libraries release a lock. ' +
       'HSET to LPUSH use one collection with up to 100,000 items. ' +
-      `The rows for 1 MB use ${LARGE_VALUES.keys} keys. ` +
-      'Goal: a ratio of at least 1.0, of 0.6 for collections, of 0.4 for EVALSHA, and of 0.3 for 1 MB.',
+      `The rows for 1 MB use ${LARGE_VALUES.keys} keys.`,
     head: [
       '',
       ...each((name) => `${name}, requests/s`),

@@ -13,6 +13,7 @@
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
+import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
@@ -231,6 +232,7 @@ if (chosen.some((name) => FIGURES[name] === undefined))
   refuse(`--only names some of ${Object.keys(FIGURES).join(', ')}`)
 const reason = whyUnsuitable()
 if (reason !== null) refuse(reason)
+const commit = String(execFileSync('git', ['rev-parse', '--short=8', 'HEAD'], { cwd: import.meta.dirname })).trim()
 const startLoad = loadavg()[0]?.toFixed(1)
 moveToLoadCore()
 await run()
@@ -264,7 +266,7 @@ async function run(): Promise<void> {
   }
 }
 
-/** Describes the command. Also the date and the machine, unless the main page has the same. */
+/** Names the command, the commit and the date, and the machine unless the main page names it. */
 function circumstances(part: string, names: readonly string[], page: string): string {
   const isFromReport = part === 'bench kubernetes' || part === 'bench scenarios'
   const flags = [
@@ -273,11 +275,12 @@ function circumstances(part: string, names: readonly string[], page: string): st
     ...(options.traces === undefined ? [] : ['--traces FOLDER']),
     ...(isFromReport ? ['--report FILE'] : []),
   ]
-  const where = `${new Date().toISOString().slice(0, 10)}: ${describeMachine()}`
+  const machine = describeMachine()
+  const date = new Date().toISOString().slice(0, 10)
   const [introduction = ''] = readFileSync(new URL(`../${MAIN_PAGE}`, import.meta.url), 'utf8').split('<!--')
   const same = page === MAIN_PAGE ? '' : ' ([machine](../concepts/benchmarks.md))'
-  const isSame = introduction.replaceAll('\n', ' ').includes(where)
-  const when = `\`npm run bench -- ${flags.join(' ')}\`${isSame ? same : `, ${where}`}`
+  const isSame = introduction.replaceAll('\n', ' ').includes(machine)
+  const when = `\`npm run bench -- ${flags.join(' ')}\`, commit ${commit}, ${date}${isSame ? same : `: ${machine}`}`
   if (isFromReport) return wrapped(`${when}.`)
   if (['bench misses', 'bench memory', 'bench deployments'].includes(part))
     return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)

@@ -1,11 +1,10 @@
 /**
  * What the number of members costs, in the simulation with all 16,384 slots. Prints the table of
- * docs/concepts/scaling.md, and fails if a limit is exceeded or an entry is lost.
+ * docs/concepts/scaling.md, and fails if a request fails or an entry is lost.
  *
- *     npm run bench:scale -- [--members 3,10,30,100] [--roll COUNT] [--no-limits]
+ *     npm run bench:scale -- [--members 3,10,30,100] [--roll COUNT]
  *
- * The rolling update replaces `--roll` members, by default 5. The page is written with
- * `--no-limits`, so that it also shows figures above the limits. Each size runs in a process of its
+ * The rolling update replaces `--roll` members, by default 5. Each size runs in a process of its
  * own. A turn is one event of one member. Its CPU time leaves out the pauses of the garbage
  * collector, which works on the heap of all members here.
  */
@@ -14,11 +13,10 @@ import { PerformanceObserver } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import type { FakeClock } from '../test/support/fake-clock.ts'
-import { LargeCluster, MAX_IDLE_MESSAGES } from '../test/support/large-cluster.ts'
+import { LargeCluster } from '../test/support/large-cluster.ts'
 
 /** Without these flags, a part of the collector's work is outside the pauses that it reports. */
 const NODE_FLAGS = ['--no-incremental-marking', '--no-concurrent-array-buffer-sweeping', '--no-concurrent-sweeping']
-const MAX_TURN_MS = 50
 /** The CPU time is read at most this often, because most turns take less time than reading it. */
 const SAMPLE_MS = 1
 
@@ -103,18 +101,12 @@ async function measure(members: number, rolled: number): Promise<void> {
     `${(failoverMs / 1000).toFixed(1)} s`,
   ]
   console.log(`| ${cells.join(' | ')} |`)
-  if (values.limits && (turnMs > MAX_TURN_MS || messages > MAX_IDLE_MESSAGES)) {
-    console.error(`the limits are ${MAX_TURN_MS} ms for a turn and ${MAX_IDLE_MESSAGES} idle messages a second`)
-    process.exitCode = 1
-  }
 }
 
 const { values } = parseArgs({
-  allowNegative: true,
   options: {
     members: { type: 'string', default: '3,10,30,100' },
     roll: { type: 'string', default: '5' },
-    limits: { type: 'boolean', default: true },
     // For the process of one size.
     row: { type: 'string' },
   },

@@ -46,7 +46,6 @@ const HEADERS = [
 /** Until slots have moved to their members and are no longer reviewed. */
 const SETTLE_MS = 20_000
 const IDLE_MS = 30_000
-const IDLE_GOAL = 0.015
 const AT_REPLICAS = { 'max-stale-ms': 1000 }
 
 interface Group {
@@ -82,7 +81,7 @@ export async function measureMembers(
     await use(three)
     for (const server of three.servers) await server.end()
   }
-  const compare = async (what: string, load: Load, three: Group, other: Group | null, goal: number | null) => {
+  const compare = async (what: string, load: Load, three: Group, other: Group | null) => {
     if (other === null) return
     const costs: [number[], number[]] = [[], []]
     for (const group of [other, three]) {
@@ -97,11 +96,7 @@ export async function measureMembers(
     const [own, others] = costs.map((micros) => median(micros).toFixed(1))
     const measured = `${ratioText(ratio)} x ${other.name}: ${own} µs, ${others} µs`
     console.error(`members: ${what}: ${measured}`)
-    rows.push([
-      what,
-      measured,
-      ...(goal === null ? ['', ''] : [`>= ${goal} x`, ratio.median >= goal ? 'yes' : '**no**']),
-    ])
+    rows.push([what, measured])
   }
   try {
     const [http, get] = [httpLoad(), respLoad('GET')]
@@ -112,21 +107,20 @@ export async function measureMembers(
     for (const group of [one, rival]) if (group !== null) await fill(group)
     if (valkey !== null) await fillOverResp(valkey)
     const compareWithOne = async (what: string, load: Load, three: Group): Promise<void> => {
-      await compare(what, load, three, one, 0.85)
-      await compare('the same, with load on one member at a time', inTurn(load, [three, one]), three, one, null)
+      await compare(what, load, three, one)
+      await compare('the same, with load on one member at a time', inTurn(load, [three, one]), three, one)
     }
     await withThree({}, async (three) => {
-      await compare('HTTP GET at the primary', http, three, rival, 0.35)
-      await compare('RESP GET at the primary', get, three, valkey, 0.15)
-      await compare('RESP SET', respLoad('SET'), three, valkey, 0.16)
-      await compare('RESP SET, 300 connections', respLoad('SET', 300), three, valkey, 0.33)
+      await compare('HTTP GET at the primary', http, three, rival)
+      await compare('RESP GET at the primary', get, three, valkey)
+      await compare('RESP SET', respLoad('SET'), three, valkey)
+      await compare('RESP SET, 300 connections', respLoad('SET', 300), three, valkey)
       await compareWithOne('RESP GET by clients that know the slots', await slotLoad([three, one]), three)
       await pause(plan.quick ? 0 : SETTLE_MS)
       const idle = await idleShareOf(three, plan)
-      const isMet = idle <= IDLE_GOAL ? 'yes' : '**no**'
-      rows.push(['idle CPU of a member', `${(idle * 100).toFixed(1)} % of a core`, `<= ${IDLE_GOAL * 100} %`, isMet])
+      rows.push(['idle CPU of a member', `${(idle * 100).toFixed(1)} % of a core`])
     })
-    await withThree(AT_REPLICAS, (three) => compare('HTTP GET at replicas, two copies', http, three, rival, 0.5))
+    await withThree(AT_REPLICAS, (three) => compare('HTTP GET at replicas, two copies', http, three, rival))
     await withThree({ ...AT_REPLICAS, replicas: 'all' }, async (three) => {
       await compareWithOne('HTTP GET at replicas, a copy on each member', http, three)
       await compareWithOne('RESP GET at replicas, a copy on each member', get, three)
@@ -135,8 +129,8 @@ export async function measureMembers(
     const singles = [...one.servers, ...(await jackdawMembers(1, {})), ...(await jackdawMembers(1, {}))]
     const apart = groupOf('three single members', singles)
     for (const server of singles) await fill({ ...apart, servers: [server] })
-    await compare('control: HTTP GET at three members that are no cluster', http, apart, one, null)
-    await compare('control: RESP GET at three members that are no cluster', get, apart, one, null)
+    await compare('control: HTTP GET at three members that are no cluster', http, apart, one)
+    await compare('control: RESP GET at three members that are no cluster', get, apart, one)
   } finally {
     for (const server of started) await server.end()
   }
@@ -145,7 +139,7 @@ export async function measureMembers(
     text:
       `CPU time per request of three members together, and of the other server. ${CONNECTIONS} connections are spread over all members, without pipelines. ` +
       'A ratio of 1 means equal cost: three members on three cores then serve three times as much as the other server.',
-    head: ['', 'measured', 'goal', 'met'],
+    head: ['', 'measured'],
     rows,
     notes,
   }

@@ -15,8 +15,6 @@ const HOSTS = 5
 const SLOTS = 8
 const KILLS = 30
 const QUICK_KILLS = 3
-const KILLED_GOAL_MS = 1_000
-const SILENT_GOAL_MS = 5_000
 const ASK_AGAIN_MS = 5
 const GIVE_UP_MS = 30_000
 const RETURN_MS = 30_000
@@ -32,26 +30,22 @@ export async function measureFailover(quick: boolean): Promise<Figure[]> {
       figure(
         `time from SIGKILL of one of ${HOSTS} members to the first accepted write, longest of ${SLOTS} slots, ${times} times`,
         killed,
-        KILLED_GOAL_MS,
       ),
       figure(
         `the same for an unresponsive member: SIGSTOP ${half} times, network cut ${half} times`,
         [...stopped, ...cut],
-        SILENT_GOAL_MS,
       ),
-      { ...figure('only SIGSTOP', stopped, SILENT_GOAL_MS), goal: '', met: null },
-      { ...figure('only network cut', cut, SILENT_GOAL_MS), goal: '', met: null },
+      figure('only SIGSTOP', stopped),
+      figure('only network cut', cut),
     ]
   })
 }
 
-function figure(what: string, outagesMs: readonly number[], goalMs: number): Figure {
+function figure(what: string, outagesMs: readonly number[]): Figure {
   const p99 = quantile(outagesMs, 0.99)
   return {
     what,
     measured: `p50 ${milliseconds(quantile(outagesMs, 0.5))}, p99 ${milliseconds(p99)}`,
-    goal: `p99 <= ${milliseconds(goalMs)}`,
-    met: p99 <= goalMs,
   }
 }
 

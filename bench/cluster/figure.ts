@@ -1,10 +1,7 @@
-/** A result of a cluster benchmark, with its goal. */
+/** A result of a cluster benchmark. */
 export interface Figure {
   readonly what: string
   readonly measured: string
-  readonly goal: string
-  /** `null` if there is no goal. */
-  readonly met: boolean | null
 }
 
 /** Returns a quantile of the values (nearest-rank method). */

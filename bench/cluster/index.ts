@@ -1,6 +1,4 @@
-/**
- * Cluster benchmarks: real members in network namespaces on this machine. Each result has a goal.
- */
+/** Cluster benchmarks: real members in network namespaces on this machine. */
 import type { Section } from '../report.ts'
 import { measureFailover } from './failover.ts'
 import type { Figure } from './figure.ts'
@@ -57,13 +55,8 @@ async function section(title: string, measures: Readonly<Record<string, Measure>
   return {
     title,
     text: 'Real processes with default options and one replica, each in its own network namespace. Members and load share the cores of this machine.',
-    head: ['', 'measured', 'goal', 'met'],
-    rows: figures.map(({ what, measured, goal, met }) => [
-      what,
-      measured,
-      goal,
-      met === null ? '' : met ? 'yes' : '**no**',
-    ]),
+    head: ['', 'measured'],
+    rows: figures.map(({ what, measured }) => [what, measured]),
     notes,
   }
 }

@@ -18,7 +18,6 @@ import { keysOf, lineTo, withMembers } from './members.ts'
 const HOSTS = 3
 const STOPS = 6
 const QUICK_STOPS = 2
-const PAUSE_GOAL_MS = 50
 const RETURN_MS = 60_000
 /** V8 compiles the path of a request in this time. */
 const WARM_MS = 3000
@@ -64,8 +63,6 @@ export async function measurePlannedStop(quick: boolean): Promise<Figure[]> {
       {
         what: `planned stop of one of ${HOSTS}, ${stops.length} times: failed and lost writes`,
         measured: `${failed} and ${lost} of ${writes.toLocaleString('en')}`,
-        goal: '0 and 0',
-        met: failed === 0 && lost === 0,
       },
       ...figures,
     ]
@@ -80,8 +77,6 @@ function pauseFigure({ name }: Load, stops: readonly Stop[], repeated: readonly 
   return {
     what: `planned stop, ${name}: longest response time for a transferred slot`,
     measured: `${milliseconds(longest)}. Each stop: ${each(stops, 'longestMs')}. Before it: ${each(stops, 'longestBeforeMs')}${others}`,
-    goal: `<= ${PAUSE_GOAL_MS} ms`,
-    met: longest <= PAUSE_GOAL_MS,
   }
 }
 

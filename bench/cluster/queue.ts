@@ -12,7 +12,6 @@ const [FEW_JOBS, MANY_JOBS] = [100, 20_000]
 const JOB = 'x'.repeat(300)
 const MOVES = 1000
 const ROUNDS = 5
-const GOAL = 0.5
 
 export function measureQueue(quick: boolean): Promise<Figure[]> {
   return withMembers({ hosts: 3 }, async (members) => {
@@ -33,8 +32,6 @@ export function measureQueue(quick: boolean): Promise<Figure[]> {
         {
           what: `\`LMOVE\` between two members with ${MANY_JOBS.toLocaleString('en')} jobs waiting, compared with ${FEW_JOBS}; one client`,
           measured: `${ratioText(ratio)} x: ${rate('many')}, ${rate('few')}`,
-          goal: `>= ${GOAL} x`,
-          met: ratio.median >= GOAL,
         },
       ]
     } finally {

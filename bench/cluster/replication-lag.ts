@@ -18,7 +18,6 @@ const PROBE_EVERY_MS = 5
 const SECONDS = 20
 const QUICK_SECONDS = 4
 const WARM_MS = 2_000
-const GOAL_MS = 10
 
 export async function measureReplicationLag(quick: boolean): Promise<Figure[]> {
   return withMembers({ hosts: HOSTS }, async (members, network) => {
@@ -44,10 +43,8 @@ export async function measureReplicationLag(quick: boolean): Promise<Figure[]> {
         {
           what: `replication at ${Math.round(rate / 100) / 10} k writes/s: response time with \`ack=replica\` (${replica.length.toLocaleString('en')} writes)`,
           measured: spread(replica),
-          goal: `p99 <= ${GOAL_MS} ms`,
-          met: p99 <= GOAL_MS && rate > PER_SECOND * 0.95,
         },
-        { what: 'the same with `ack=local`', measured: spread(local), goal: '', met: null },
+        { what: 'the same with `ack=local`', measured: spread(local) },
       ]
     } finally {
       load.stop()

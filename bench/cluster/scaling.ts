@@ -89,14 +89,10 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
       {
         what: `scaling from ${FEW} members to ${MANY} and back, ${keys.toLocaleString('en')} keys of ${VALUE_BYTES} B: misses, failures, missing keys at the end`,
         measured: `${misses}, ${failed}, ${left} (of ${reads.toLocaleString('en')} reads and ${writes.toLocaleString('en')} writes; the longest took ${milliseconds(longest)})`,
-        goal: '0, 0, 0',
-        met: misses === 0 && failed === 0 && left === 0,
       },
       ...moves.map((move, i) => ({
         what: i === 0 ? 'copied while scaling up' : 'copied while scaling down',
         measured: `${move.entries.toLocaleString('en')} entries, ${(move.bytes / 1e6).toFixed(0)} MB in ${milliseconds(move.copyingMs)}: ${(move.bytes / move.copyingMs / 1e6).toFixed(3)} GB/s, ${((move.entries / move.copyingMs) * 1_000).toFixed(0)} keys/s; complete after ${milliseconds(move.tookMs)}`,
-        goal: '',
-        met: null,
       })),
     ]
   })

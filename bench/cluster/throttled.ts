@@ -62,8 +62,6 @@ export async function measureThrottled(quick: boolean): Promise<Figure[]> {
       {
         what: `members declared dead in ${minutes} minutes, with one of ${HOSTS} members at ${SHARE * 100} % of a core (${throttle.how}), ${keys.toLocaleString('en')} keys`,
         measured: `${deaths} (${after.suspicions - before.suspicions} suspicions, ${after.failedOver - before.failedOver} slots failed over; ${failed} of ${reads.toLocaleString('en')} reads failed)`,
-        goal: '0',
-        met: deaths === 0 && after.failedOver === before.failedOver,
       },
     ]
   })

@@ -25,8 +25,6 @@ const LOADS = [
 const KEYS = 50_000
 const VALUE = 'x'.repeat(100)
 const ROUNDS = 3
-const FORWARD_GOAL = 0.6
-const REPLICATION_GOAL = 0.8
 const TICK_MICROS = 10_000
 
 type Load = (typeof LOADS)[number]
@@ -95,7 +93,7 @@ async function forwardingOf(
         measured.forwarded.push(await benchmark(members, forwarded, command, load))
       }
       const what = `forwarded ${command} compared with ${command} at the primary; ${where}`
-      figures.push(compared(what, load, measured.forwarded, measured.local, FORWARD_GOAL))
+      figures.push(compared(what, load, measured.forwarded, measured.local))
     }
   }
   return figures
@@ -118,7 +116,7 @@ export async function measureReplicationCost(quick: boolean): Promise<Figure[]> 
   }
   const what = 'SET with one replica compared with none; primary alone on its core'
   return LOADS.map((load, i) =>
-    compared(what, load, measured.with[i] ?? [], measured.without[i] ?? [], REPLICATION_GOAL),
+    compared(what, load, measured.with[i] ?? [], measured.without[i] ?? []),
   )
 }
 
@@ -127,7 +125,6 @@ function compared(
   { depth }: Load,
   subject: readonly Measured[],
   other: readonly Measured[],
-  goal: number,
 ): Figure {
   const ratio: Spread = spreadOf(
     subject.map(({ perSecond }, round) => perSecond / (other[round] as Measured).perSecond),
@@ -137,8 +134,6 @@ function compared(
   return {
     what: `${what}; ${depth > 1 ? `pipeline ${depth}` : 'no pipeline'}, ${CONNECTIONS} connections`,
     measured: `${ratioText(ratio)} x: ${format(subject)}, ${format(other)}`,
-    goal: `>= ${goal.toFixed(1)} x`,
-    met: ratio.median >= goal,
   }
 }
 

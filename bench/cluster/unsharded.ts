@@ -18,7 +18,6 @@ const HOSTS = 3
 const KEYS = 1_000_000
 const KEYS_PER_MSET = 500
 const VALUE = 'v'.repeat(50)
-const GOAL_MS = 50
 /** Longer than a comparison of all slots. */
 const COMPARISON_MS = 25_000
 /** The slots of a new cluster have reached their preferred owners by then. */
@@ -37,8 +36,8 @@ export function measureUnsharded(quick: boolean): Promise<Section> {
     text:
       `Three members with data directories, and ${keys.toLocaleString('en')} keys with values of ${VALUE.length} B. ` +
       'From the stop on, a client runs 20 scripts a second. The pause is the CPU time of the longest turn of the ' +
-      `event loop at any member whose ports are open. The goal is ${GOAL_MS} ms.`,
-    head: ['', 'takes', 'longest pause', 'met'],
+      'event loop at any member whose ports are open.',
+    head: ['', 'takes', 'longest pause'],
     rows: await measurePhases(members, keys),
     notes: [],
   }))
@@ -51,9 +50,8 @@ async function measurePhases(members: NetworkedMembers, keys: number): Promise<s
     const beganMs = Date.now()
     await run()
     const longestMs = longestTurnMs(members, beganMs)
-    const met = longestMs <= GOAL_MS ? 'yes' : '**no**'
     const longest = longestMs === 0 ? 'too short to be reported' : `${longestMs.toFixed(0)} ms`
-    rows.push([what, milliseconds(Date.now() - beganMs), longest, met])
+    rows.push([what, milliseconds(Date.now() - beganMs), longest])
   }
   await pause(SETTLE_MS)
   const primary = await primaryOf(members, 0)
