@@ -35,7 +35,17 @@ jobs:
       # The names of images are in lower case.
       - run: echo "OWNER=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_ENV"
       - run: npm ci
-      - run: scripts/release.sh "$GITHUB_REF_NAME" "$OWNER/jackdaw" "$RUNNER_TEMP/release"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: lua
+          create-args: emscripten=4.0.9 binaryen=117
+      - name: Download the sources of Lua
+        working-directory: ${{ runner.temp }}
+        run: |
+          sudo sed -i 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/ubuntu.sources
+          sudo apt-get update
+          apt-get source --download-only lua5.1 lua-cjson
+      - run: micromamba run -n lua scripts/release.sh "$GITHUB_REF_NAME" "$OWNER/jackdaw" "$RUNNER_TEMP/release" "$RUNNER_TEMP"
       - name: Publish the image
         run: docker buildx build --platform linux/amd64,linux/arm64 --tag "$OWNER/jackdaw:${GITHUB_REF_NAME#v}" --push .
       - name: Publish the chart

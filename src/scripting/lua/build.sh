@@ -5,10 +5,13 @@
 #   apt-get source --download-only lua5.1 lua-cjson      # Debian's source packages have both
 #   ./build.sh lua5.1_5.1.5.orig.tar.gz lua-cjson_2.1.0+dfsg.orig.tar.gz
 #
+# A third argument names another output file. scripts/release.sh compares that with lua.wasm.
+#
 # Needs Emscripten 4.0.9 (`emcc`) and Binaryen 117 (`wasm-dis`, `wasm-as`), for example from
 # conda-forge.
 set -eu
 folder=$(cd "$(dirname "$0")" && pwd)
+output=$(realpath "${3:-$folder/lua.wasm}")
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT
 sha256sum --check --quiet <<SUMS
@@ -46,5 +49,5 @@ wasm-dis $features plain.wasm -o plain.wat
   echo ')'
 } > metered.wat
 # shellcheck disable=SC2086
-wasm-as $features metered.wat -o "$folder/lua.wasm"
-chmod 644 "$folder/lua.wasm"
+wasm-as $features metered.wat -o "$output"
+chmod 644 "$output"
