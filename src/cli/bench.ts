@@ -72,7 +72,7 @@ export class Bench {
 
   /** Stores all keys, so that reads find them. */
   async fill(): Promise<void> {
-    for (const keys of this.#keysInTurn())
+    for (const keys of this.#keyBatches())
       await this.#clientOf(0).setMany(keys.map((key) => [key, this.#value] as const))
   }
 
@@ -94,7 +94,7 @@ export class Bench {
   }
 
   async clean(): Promise<void> {
-    for (const keys of this.#keysInTurn()) await this.#clientOf(0).delete(keys)
+    for (const keys of this.#keyBatches()) await this.#clientOf(0).delete(keys)
   }
 
   async #callUntil(end: number, client: JackdawClient): Promise<void> {
@@ -129,7 +129,7 @@ export class Bench {
     this.#errors.set(code, (this.#errors.get(code) ?? 0) + 1)
   }
 
-  *#keysInTurn(): Generator<string[], void, undefined> {
+  *#keyBatches(): Generator<string[], void, undefined> {
     const { keys, prefix } = this.#plan
     for (let from = 0; from < keys; from += KEYS_AT_A_TIME) {
       yield Array.from({ length: Math.min(KEYS_AT_A_TIME, keys - from) }, (_, i) => `${prefix}${from + i}`)

@@ -36,7 +36,7 @@ export class ReplicaChoice {
   #holders: readonly Holder[] = []
   /** The highest default limit of any member, in ms. */
   #defaultMs = 0
-  #turn = 0
+  #reads = 0
 
   constructor(settings: Pick<Settings, 'clock' | 'maxStaleMs' | 'zone'>) {
     this.#settings = settings
@@ -80,7 +80,7 @@ export class ReplicaChoice {
     const slot = slotOf(key)
     if (this.#wasWritten(slot) || this.#wasWritten(ANY_SLOT)) return undefined
     const candidates = this.#candidates.get(slot) ?? this.#findCandidates(slot)
-    return candidates[this.#turn++ % candidates.length]
+    return candidates[this.#reads++ % candidates.length]
   }
 
   #wasWritten(slot: number): boolean {

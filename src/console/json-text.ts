@@ -16,7 +16,7 @@ export function sourceTree(json: string): SourceTree {
 /**
  * The complete members in the beginning of an array or object, as JSON. `null` if there is none.
  */
-export function firstMembers(start: string): string | null {
+export function firstItems(start: string): string | null {
   let depth = 0
   let end = 0
   for (const { 0: token, index } of start.matchAll(/"(?:[^"\\]|\\.)*"?|[,[\]{}]/g)) {

@@ -13,8 +13,8 @@ import { type Column, shareColumn, Table } from './table.tsx'
 
 const INTERVAL_MS = 2000
 /** A prefix gets a note if it has this share of the memory, and no key that expires. */
-const LARGE_SHARE = 1 / 4
-const LARGE_BUFFER_BYTES = 2 ** 20
+const NOTED_MEMORY_SHARE = 1 / 4
+const WARNED_BUFFER_BYTES = 2 ** 20
 const NO_TRAFFIC = 'No key stands out in the last 30 s.'
 const NO_KEYS = 'The cache has no keys.'
 const PHASES = [
@@ -113,7 +113,7 @@ function Memory({ report, numbers }: Props): JSX.Element {
   const [list, setList] = useState<'prefixes' | 'keys'>('prefixes')
   const { memory, largestKeys, examined } = report
   const lasting = memory.find(
-    (row) => row.name !== '' && row.keysWithoutTtl === row.keys && row.bytes >= report.bytes * LARGE_SHARE,
+    (row) => row.name !== '' && row.keysWithoutTtl === row.keys && row.bytes >= report.bytes * NOTED_MEMORY_SHARE,
   )
   return (
     <Panel
@@ -237,7 +237,7 @@ function Clients({ report }: Pick<Props, 'report'>): JSX.Element {
             class: 'num small',
             cell: ({ bufferedBytes }) => (
               <>
-                {bufferedBytes >= LARGE_BUFFER_BYTES && <Icon name="warn" />} {bytes(bufferedBytes)}
+                {bufferedBytes >= WARNED_BUFFER_BYTES && <Icon name="warn" />} {bytes(bufferedBytes)}
               </>
             ),
           },

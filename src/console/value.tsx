@@ -7,7 +7,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { bytes, whole } from '../lib/format.ts'
 import type { ShownType } from '../protocols/requests/key-facts.ts'
 import { keyPath } from './api.ts'
-import { firstMembers, type SourceTree, sourceTree } from './json-text.ts'
+import { firstItems, type SourceTree, sourceTree } from './json-text.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
@@ -55,7 +55,7 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   void reader.cancel()
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
-  const json = type === 'string' || text === null ? null : isComplete ? text : firstMembers(text)
+  const json = type === 'string' || text === null ? null : isComplete ? text : firstItems(text)
   return {
     kind: json !== null ? 'json' : text === null ? 'bytes' : 'text',
     isComplete,
@@ -112,8 +112,8 @@ interface TreeProps {
 }
 
 function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
-  const members = typeof value === 'string' ? [] : Object.entries(value)
-  const first = Math.min(members.length, PART)
+  const items = typeof value === 'string' ? [] : Object.entries(value)
+  const first = Math.min(items.length, PART)
   // Members of a closed value are not rendered.
   const [shown, setShown] = useState(first <= rows ? PART : 0)
   const label = name === undefined ? null : <span class="k">{name}: </span>
@@ -125,7 +125,7 @@ function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
       </>
     )
   }
-  const count = Array.isArray(value) ? `[${members.length}]` : `{${members.length}}`
+  const count = Array.isArray(value) ? `[${items.length}]` : `{${items.length}}`
   return (
     <details open={first <= rows} onToggle={() => setShown(Math.max(shown, PART))}>
       <summary>
@@ -133,15 +133,15 @@ function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
         <span class="dim">{count}</span>
       </summary>
       <ul>
-        {members.slice(0, shown).map(([key, member]) => (
+        {items.slice(0, shown).map(([key, item]) => (
           <li key={key}>
-            <Tree name={String(JSON.parse(key))} value={member} rows={rows / first - 1} />
+            <Tree name={String(JSON.parse(key))} value={item} rows={rows / first - 1} />
           </li>
         ))}
-        {members.length > shown && (
+        {items.length > shown && (
           <li>
             <button type="button" class="link" onClick={() => setShown(shown + PART * 10)}>
-              {whole(members.length - shown)} more
+              {whole(items.length - shown)} more
             </button>
           </li>
         )}

@@ -75,8 +75,8 @@ const scoreFirst = (words: Buffer[]): Item => words.reverse()
 
 function scored(readScore: (reader: ByteReader) => string): ReadItems {
   return counted((reader) => {
-    const member = string(reader)
-    return [[readScore(reader), member]]
+    const element = string(reader)
+    return [[readScore(reader), element]]
   })
 }
 
