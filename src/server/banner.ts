@@ -9,7 +9,7 @@ function hostOf({ host }: Options): string {
   return ALL_ADDRESSES.includes(host) ? 'localhost' : host
 }
 
-/** The HTTP port as a URL for this machine, without a path. */
+/** Returns the URL of the HTTP port for a client on this machine, without a path. */
 export function httpOrigin(options: Options, ports: ProtocolPorts): string {
   return `${options.httpTls === 'require' ? 'https' : 'http'}://${formatAddress(hostOf(options), ports.http)}`
 }

@@ -17,17 +17,23 @@ import {
 import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
 
-/** For port 0, the system chooses a port that is free for UDP. It may be in use for TCP. */
+/**
+ * Attempts to bind port 0. The system chooses a port that is free for UDP, but it may be in use for
+ * TCP.
+ */
 const MAX_ATTEMPTS = 20
 
 export interface GossipOptions {
   /** The local address to listen at. */
   readonly host: string
-  /** For UDP and TCP. 0 takes a free port. */
+  /** The port number for both UDP and TCP. 0 takes a free port. */
   readonly port: number
   /** Members of other clusters are ignored. */
   readonly clusterId: string
-  /** A bit for each database. Members with other bits are ignored, too. Default: 0. */
+  /**
+   * A bit for each database that is not sharded. Members with other bits are ignored, because they
+   * would look for keys in other slots. Default: 0.
+   */
   readonly unshardedDatabases?: number
   readonly keys: KeyRing
 }
@@ -78,7 +84,7 @@ export class Gossip {
     }
   }
 
-  /** The membership of this process. To be called once. */
+  /** Creates the SWIM instance of this process on the open sockets. Call it only once. */
   membership(self: OwnIdentity, events: MembershipEvents): Swim {
     const packets = new SignedPackets(this.#sockets[0], this.#keys)
     const exchanges = new SignedExchanges(this.#sockets[1], this.#keys, this.#parts.random, this.#parts.clock)

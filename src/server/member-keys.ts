@@ -1,9 +1,9 @@
 /**
- * Member keys: the secret that all members share. It signs gossip and proves both sides of the
- * streams between members.
+ * Member keys: the secret that all members share. It signs gossip and authenticates both ends of
+ * the streams between members.
  *
  * A file with the keys may be created while the members run, as an optional Secret of Kubernetes.
- * The kubelets write it at different times, so members use its keys at once, but accept others
+ * The kubelets write it at different times, so members use its keys at once, but accept members
  * without keys for five more minutes.
  */
 import { stat } from 'node:fs/promises'
@@ -16,7 +16,10 @@ import { SecretKeys } from '../lib/secret-keys.ts'
 import { KeyRing } from '../membership/index.ts'
 import { type MemberCertificate, StreamSecurity } from '../transport/stream-security.ts'
 
-/** Kubelets update a file within two minutes. */
+/**
+ * How long members without keys are still accepted after the first key has appeared. Kubelets
+ * update a mounted file within two minutes.
+ */
 const INTRODUCTION_MS = 5 * 60 * 1000
 
 const NO_KEYS =
@@ -28,10 +31,12 @@ export type MemberVerify = 'on' | 'off'
 
 export interface MemberKeysOptions {
   readonly memberKeys: SecretKeys | null
-  /** Instead of `memberKeys`. May be missing if its folder exists. */
+  /**
+   * A file with the keys, instead of `memberKeys`. The file may be missing if its folder exists.
+   */
   readonly memberKeysFile: string | null
   readonly memberVerify: MemberVerify
-  /** A folder with certificates for streams, instead of a proof by the member keys. */
+  /** A folder with certificates that authenticate the streams, instead of the member keys. */
   readonly memberCertificates: string | null
   readonly clusterId: string
 }
@@ -45,7 +50,10 @@ export class MemberKeys {
     this.streams = new StreamSecurity(keys, false, certificate)
   }
 
-  /** Follows the files for the lifetime of the process. Rejects if they cannot be read. */
+  /**
+   * Reads the keys and certificates, and reloads their files whenever they change. Rejects if a
+   * file cannot be read.
+   */
   static async open(options: MemberKeysOptions, clock: Clock, logger: Logger): Promise<MemberKeys> {
     const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId } = options
     let keys = memberKeys

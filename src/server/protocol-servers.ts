@@ -32,7 +32,7 @@ export interface ProtocolServersOptions {
   readonly requests: RequestLog
   readonly tls: ProtocolTls
   readonly ready: () => { readonly ok: boolean; readonly reason: string }
-  /** The sections of INFO about the member, and the parameters of CONFIG. */
+  /** Returns the sections of INFO that describe the member. */
   readonly info: () => readonly InfoSection[]
   readonly settings: RedisSettings
   readonly snapshots: Snapshots | null

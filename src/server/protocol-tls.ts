@@ -11,23 +11,23 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import { ClientTls } from '../protocols/connections/client-tls.ts'
 
 /**
- * Connections of each port in addition to `maxClients`. The protocol server refuses them with an
- * error.
+ * Each port completes this many TLS handshakes beyond `maxClients`, so that the protocol server can
+ * send these clients an error.
  */
 const REFUSED_CONNECTIONS = 32
-/** Names for ALPN. Redis clients and the text protocol have none. */
+/** The ALPN protocol names by port. RESP and the text protocol have none. */
 const PROTOCOLS: Partial<Record<keyof ProtocolPorts, 'h2' | 'http/1.1'>> = { http: 'http/1.1', grpc: 'h2' }
 
 export interface TlsStats {
   /** Open connections without TLS, by port. Ports with `tls=off` are missing. */
   readonly plainConnections: Readonly<Record<string, number>>
   readonly plainConnectionsTotal: Readonly<Record<string, number>>
-  /** `null` without a certificate. */
+  /** Time until the certificate expires, or `null` if there is no certificate. */
   readonly certificateExpiresInMs: number | null
 }
 
 export class ProtocolTls {
-  /** Ports without TLS are missing. */
+  /** The TLS layer of each port. A port without TLS has no entry. */
   readonly ports: Readonly<Partial<Record<keyof ProtocolPorts, ClientTls>>>
   readonly #clock: Clock
   #certificate: Certificate | null

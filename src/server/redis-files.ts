@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Logger } from '../lib/logger.ts'
 
-/** `folder` must exist. */
+/** Logs a warning for each RDB or AOF file in `folder`, which must exist. */
 export async function warnOfRedisFiles(folder: string, logger: Logger): Promise<void> {
   for (const name of await readdir(folder)) {
     const file = join(folder, name)

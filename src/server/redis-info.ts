@@ -14,7 +14,7 @@ import type { StoreSize } from './store-size.ts'
 
 const MICROSECONDS = 1_000_000
 
-/** `disk` is `null` without a data directory. */
+/** Returns the sections of INFO for this member. `disk` is `null` without a data directory. */
 export function nodeInfoSections(node: Node, options: Options, disk: PersistenceStats | null): readonly InfoSection[] {
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
@@ -110,7 +110,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
   ]
 }
 
-/** A field in bytes, and the same rounded for people, as in Redis. */
+/** Returns an INFO field in bytes and its rounded `_human` variant, as in Redis. */
 function memory(name: string, bytes: number): [string, string | number][] {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
   const text = power === 0 ? `${bytes}B` : `${(bytes / 1024 ** power).toFixed(2)}${'_KMGT'[power]}`
@@ -127,7 +127,10 @@ interface Setting {
   readonly set: (value: string) => void
 }
 
-/** Parameters of CONFIG that belong to the node. A fixed one can only be set to its own value. */
+/**
+ * Returns the parameters of CONFIG GET and SET for this member. CONFIG SET accepts a fixed
+ * parameter only with the value that it already has.
+ */
 export function redisSettings(node: Node, size: StoreSize, options: Options): RedisSettings {
   const fixed = (value: string): Setting => ({
     get: () => value,

@@ -1,9 +1,12 @@
-/** Resize command: the shell command that gives each member a larger store, for the advice. */
+/**
+ * Resize command: builds the shell command that gives each member a larger store. The console and
+ * `jackdaw top` show it with their advice on memory.
+ */
 import type { ContainerMemory, Options } from '../config/index.ts'
 import type { StoreSize } from './store-size.ts'
 
 const MIB = 2 ** 20
-/** Limits of containers are rounded up to a multiple of this. */
+/** The suggested memory limit of a container is rounded up to a multiple of this. */
 const LIMIT_STEP_MIB = 64
 
 export interface ResizeParts {
@@ -12,7 +15,10 @@ export interface ResizeParts {
   readonly size: Pick<StoreSize, 'containerLimitBytes' | 'followsLimit' | 'targetBytes'>
 }
 
-/** `factor` is the multiple of the present size. In Kubernetes, `members` are the names of pods. */
+/**
+ * Returns the command that makes the store `factor` times as large. In Kubernetes, `members` are
+ * the names of the pods.
+ */
 export function resizeCommand(
   { options, container, size }: ResizeParts,
   factor: number,

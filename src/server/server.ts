@@ -1,6 +1,6 @@
 /**
  * One server: a node over real sockets, its protocol servers, and the admin port. `main.ts` runs
- * one for a process, and integration tests several with free ports.
+ * one for a process, and integration tests run several on free ports.
  *
  * A stop takes these steps: readiness ends, and responses ask clients to reconnect. Requests are
  * still served while the slots are transferred. Then the listeners close, and the other members are
@@ -49,13 +49,15 @@ export interface ServerParts {
   readonly lostLogLines: () => number
   /** How spans are exported. Default: tracing is off. */
   readonly otlpProtocol?: OtlpProtocol | null
-  /** A newer process with the same name runs, so this one must exit. */
+  /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
-  /** The process must stop in order and be started again. */
+  /**
+   * Called when the pod is wanted again while it is leaving after a scale-down. The process must
+   * then stop in order, so that Kubernetes restarts it.
+   */
   readonly scaledUpAgain: () => void
 }
 
-/** The ports of a server. */
 export interface ServerPorts extends ProtocolPorts {
   readonly gossip: number
   readonly peer: number
@@ -63,13 +65,16 @@ export interface ServerPorts extends ProtocolPorts {
 }
 
 /**
- * Limits for the last requests after the listeners have closed, for the leave message, and time
- * left to close everything else.
+ * Time limits of the last three steps of a stop: finishing the requests after the listeners have
+ * closed, sending the leave message, and closing everything else.
  */
 const LAST_REQUESTS_MS = 10_000
 const LEAVE_MS = 500
 const CLOSING_MS = 1000
-/** The last part of `stopTimeoutMs`, in which transfers are not paced: enough for all slots. */
+/**
+ * This long before `stopTimeoutMs` ends, slot transfers switch to full speed. The time is enough to
+ * transfer all slots.
+ */
 const HURRY_MS = 10_000
 
 export class Server {
@@ -277,8 +282,8 @@ export class Server {
     this.#protocolServers.drain()
     this.#node.leave(false)
     this.#clock.after(Math.max(0, stopTimeoutMs - HURRY_MS), () => this.#node.hurry())
-    // Slots are checked after draining, because this member may take over slots of a crashed one
-    // until then.
+    // The stop waits for the transfer only after draining, because until then this member may take
+    // over the slots of a crashed member.
     await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))
     const all = await new Promise<boolean>((resolve) => this.#node.transfer(stopTimeoutMs - drainMs, resolve))
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
@@ -290,7 +295,7 @@ export class Server {
     return all
   }
 
-  /** Ends without telling the other members. For tests. */
+  /** Closes the server without telling the other members, as tests need for a crash. */
   async destroy(): Promise<void> {
     this.#node.close()
     await this.#protocolServers.close(0)
@@ -319,7 +324,7 @@ interface OpenParts {
   readonly tracing: Tracing | null
 }
 
-/** What the history of the console is made of. */
+/** Returns the counters that the console samples for its charts. */
 function countersOf(node: Node, servers: ProtocolServers, top: Top): Counters {
   const { store, cache, replication } = node.stats()
   const { user, system } = process.cpuUsage()
@@ -372,7 +377,8 @@ async function openPersistence(
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
-  // The default name is the host name, which can change. Only a member of a cluster must keep it.
+  // The default name is the host name, which can change. So the data directory is tied to the name
+  // only if the member belongs to a cluster.
   const isAlone = discovery === 'static' && seeds.length === 0
   const owner = { clusterId, name: isAlone ? '' : name, unshardedDatabases: databaseBits(unshardedDatabases) }
   const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
@@ -385,7 +391,10 @@ async function openPersistence(
   return persistence
 }
 
-/** A volume often belongs to another user than the process, or is read-only. */
+/**
+ * Adds advice to a file system error. A volume often belongs to another user than the process, or
+ * is read-only.
+ */
 function unusable(path: string, { message }: Error): Error {
   const advice =
     'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
@@ -400,7 +409,9 @@ async function openTracing({ name }: Options, parts: ServerParts): Promise<Traci
   return new Tracing(parts.otlpProtocol, name, parts)
 }
 
-/** The Kubernetes client is loaded only if it is used, because it needs memory and 0.1 s. */
+/**
+ * The Kubernetes client is loaded only if it is used, because loading it takes memory and 0.1 s.
+ */
 async function openDiscovery(options: Options, { clock, random, logger }: ServerParts): Promise<Discovery> {
   if (options.discovery === 'dns') {
     return new DnsDiscovery({

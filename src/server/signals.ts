@@ -7,7 +7,10 @@
  * pod that is deleted while the other modules are loaded would otherwise run until it is killed.
  */
 
-/** Before `whenAskedToStop`, nothing was started that must be stopped. */
+/**
+ * Until `whenAskedToStop` is called, a signal exits at once, because nothing has started that needs
+ * an orderly stop.
+ */
 let listener = (): void => process.exit(0)
 
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT']) process.on(signal, () => listener())

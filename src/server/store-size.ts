@@ -3,12 +3,13 @@
  * can change while the process runs.
  *
  * The lower of two limits counts: that of the control group, and that in the spec of the pod. The
- * kubelet does not lower the first one below the present use, so the store must shrink before.
+ * kubelet does not lower the limit of the control group below the memory in use, so the store must
+ * shrink first.
  *
  * A higher limit applies at once. A lower one is approached in steps, and each step waits for the
- * evictions of the last one. A store far above its limit would give up whole copies instead. The
- * limit never falls below the entries that may not be evicted: writes are refused then, and the
- * limit follows the deletions.
+ * evictions of the last one. If the limit fell at once, the member would drop whole replicas to
+ * meet it. The limit never falls below the entries that may not be evicted: the store then refuses
+ * writes, and its limit falls as keys are deleted.
  */
 import type { ContainerMemory } from '../config/index.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
@@ -25,20 +26,23 @@ export interface StoreSizeParts {
 /** Time between two readings of the limits. */
 const READ_MS = 5000
 const STEP_MS = 100
-/** A step takes this share of the store, which is half of its reserve, up to a size. */
+/**
+ * One step lowers the limit by this share of the store, which is half of the store's reserve, but
+ * by at most `MAX_STEP_BYTES`.
+ */
 const STEP_SHARE = 1 / 128
 const MAX_STEP_BYTES = 32 * 2 ** 20
 
 export class StoreSize {
-  /** The limit of the control group. `null`: there is none. */
+  /** The memory limit of the control group, or `null` if there is none. */
   containerLimitBytes: number | null = null
   /** The size that the store has, or is shrinking to. */
   targetBytes: number
   readonly #parts: StoreSizeParts
   readonly #startBytes: number
-  /** A client has set the size. */
+  /** True after `CONFIG SET maxmemory`. The size then no longer follows the container. */
   #isOverridden = false
-  /** It was logged that the entries do not fit into `targetBytes`. */
+  /** True once the warning was logged that the entries do not fit into `targetBytes`. */
   #hasWarned = false
   #readTimer: Timer | null = null
   #stepTimer: Timer | null = null
@@ -71,7 +75,10 @@ export class StoreSize {
     this.#parts.node.setMaxMemory(this.targetBytes)
   }
 
-  /** The size for the present limits. `null` if they do not count. */
+  /**
+   * Returns the size of the store for the present memory limits, or `null` if there are none or the
+   * size is fixed.
+   */
   #derivedBytes(): number | null {
     const { container, node } = this.#parts
     const limits = [this.containerLimitBytes, node.podLimitBytes].filter((limit) => limit !== null)
@@ -80,7 +87,8 @@ export class StoreSize {
 
   #read(): void {
     const { container, logger, node } = this.#parts
-    // The files cannot be read while the process has no free file descriptor.
+    // Keep the last value if the cgroup files cannot be read, as when the process has no free file
+    // descriptor.
     this.containerLimitBytes = container.readLimit() ?? this.containerLimitBytes
     const bytes = this.#derivedBytes()
     if (bytes === null || bytes === this.targetBytes) return
@@ -100,7 +108,10 @@ export class StoreSize {
     if (nextBytes > this.targetBytes) this.#stepTimer = clock.after(STEP_MS, this.#step)
   }
 
-  /** By how much the limit can be lowered now. */
+  /**
+   * Returns by how many bytes the limit of the store can be lowered now. That is 0 while the
+   * evictions of the last step are unfinished.
+   */
   #spareBytes(): number {
     const { logger, node } = this.#parts
     const { freeBytes, headroomBytes, roomBytes } = node.store

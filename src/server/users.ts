@@ -9,7 +9,10 @@ import { readFileBounded, watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
 import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
 
-/** Rejects if the file cannot be read or has an error. */
+/**
+ * Creates the access control from the options. Rejects if the ACL file or the password file cannot
+ * be read or has an error.
+ */
 export async function openAccess(
   {
     aclFile,
@@ -45,7 +48,10 @@ export async function openAccess(
   return access
 }
 
-/** The ACL file for a single password. It may end with a line break. */
+/**
+ * Returns an ACL file that gives the default user the password in `text`. A final line break is not
+ * part of the password.
+ */
 function onlyPassword(text: string): string {
   const password = text.replace(/\r?\n$/, '')
   if (password === '' || /\s/.test(password)) throw new RangeError('the password is empty or contains white space')

@@ -8,7 +8,10 @@ import type { NodeStats } from '../../node/node.ts'
 import { type Metrics, memoryAdviceOf, type Sample } from '../../observability/index.ts'
 import type { StoreSize } from '../store-size.ts'
 
-/** All metrics of a scrape read the same statistics. */
+/**
+ * The statistics of the node are cached for this long, so that all metrics of one scrape read the
+ * same values.
+ */
 const FRESH_MS = 20
 
 export function registerMissMetrics(
@@ -345,7 +348,6 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   gauge('draining', '1 while this member transfers its slots in order to stop.', ({ draining }) => (draining ? 1 : 0))
 }
 
-/** Metrics of the process. */
 export function describeProcess(metrics: Metrics, lostLogLines: () => number): void {
   metrics.counter(
     'jackdaw_log_lines_lost_total',

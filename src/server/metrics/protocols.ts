@@ -21,8 +21,8 @@ export interface ProtocolStats {
 }
 
 /**
- * Size of unread responses by protocol. Separate from the other values, because all connections
- * must be asked.
+ * The bytes of responses that clients have not read, by protocol. They are not in `ProtocolStats`,
+ * because computing them visits every connection.
  */
 export type OutputBytes = Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>>
 
@@ -48,10 +48,13 @@ const COMMAND_ROUTES: readonly HttpRoute[] = ['/', '/pipeline', '/multi-exec']
 const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) =>
   name.toLowerCase(),
 )
-/** A gRPC call of `watch` lasts as long as its client wants. */
+/**
+ * Routes, commands and gRPC methods that the console's latency leaves out, because no application
+ * waits for them or they wait on purpose.
+ */
 const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
-/** In seconds. */
+/** The upper bounds of the buckets of latency histograms, in seconds. */
 export const LATENCY_BOUNDS: readonly number[] = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ]
@@ -62,8 +65,8 @@ export interface Observers {
   readonly text: (command: CommandName, seconds: number) => void
   readonly grpc: (method: GrpcMethod, seconds: number) => void
   /**
-   * Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. Without probes, the
-   * console, and commands that wait on purpose.
+   * Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. Probes, the console's
+   * requests and blocking commands are not counted.
    */
   readonly durations: () => number[]
 }
@@ -240,7 +243,10 @@ export function registerProtocolMetrics(
   }
 }
 
-/** Requests of applications since the start. */
+/**
+ * Returns the number of requests since the start, by protocol, without the HTTP requests of probes
+ * and the console.
+ */
 export function requestsOf({
   http,
   resp,
