@@ -15,7 +15,10 @@ const MOUNT = '/sys/fs/cgroup'
 const GROUPS = '/proc/self/cgroup'
 const LIMITS = '/proc/self/limits'
 
-/** Higher limits mean "unlimited", as in version 1. */
+/**
+ * Version 1 of control groups reports "unlimited" as a huge number, so a limit of this size or more
+ * counts as none.
+ */
 const UNLIMITED_BYTES = 2 ** 60
 
 /** Returns `null` if the file cannot be read. */
@@ -57,14 +60,14 @@ export function readOpenFilesLimit(readFile: ReadFile): number | null {
  */
 function foldersOf(readFile: ReadFile, controller: string | null): string[] {
   const folders = [controller === null ? MOUNT : `${MOUNT}/${controller}`]
-  // `4:cpu,cpuacct:/path`, or `0::/path`.
+  // A line of /proc/self/cgroup is `4:cpu,cpuacct:/path` in version 1, and `0::/path` in version 2.
   const line = (readFile(GROUPS) ?? '').split('\n').find((one) => {
     const controllers = one.split(':')[1]
     return controller === null ? controllers === '' : controllers?.split(',').includes(controller)
   })
   const path = line?.split(':').slice(2).join(':') ?? ''
   for (const name of path.split('/').filter((part) => part !== '')) {
-    // The group is outside the mounted tree.
+    // `..` means that the group is outside the mounted tree, so it has no folder.
     if (name === '..') break
     folders.push(`${folders.at(-1)}/${name}`)
   }

@@ -15,9 +15,12 @@ export { helpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'
 
-/** The memory limit of the container, and what follows from it. */
+/** The memory limit of the container, and the size of the store that follows from it. */
 export interface ContainerMemory {
-  /** `maxMemoryBytes` was given, so it does not depend on the limit. */
+  /**
+   * True if the operator has set `maxMemoryBytes`, so that the size of the store does not follow
+   * the limit.
+   */
   readonly isStoreFixed: boolean
   /** Returns the present limit in bytes, or `null` if there is none or it cannot be read. */
   readLimit(): number | null
@@ -47,7 +50,10 @@ export async function processOptions(): Promise<ProcessOptions> {
   return { options, container, advice: configWarnings(options, machine, env), otlpProtocol: readOtlpProtocol(env) }
 }
 
-/** Puts the address that leads to the other members first, if `advertiseHost` must be guessed. */
+/**
+ * If `advertiseHost` is not given and the machine has several addresses, moves the address with the
+ * route to the other members to the front, where it becomes the default.
+ */
 async function withRoute(machine: Machine, argv: readonly string[]): Promise<Machine> {
   const { addresses } = machine
   const options = readOptions(argv, process.env, machine)

@@ -16,9 +16,9 @@ export interface Machine {
   readonly hostname: string
   /** Addresses that other machines may reach, the most likely first: IPv4 before IPv6. */
   readonly addresses: readonly string[]
-  /** `null` if there is no limit. */
+  /** The memory limit of the container, or `null` if there is none. */
   readonly memoryLimitBytes: number | null
-  /** In CPUs. `null` if there is no limit. */
+  /** The CPU limit of the container in cores, or `null` if there is none. */
   readonly cpuLimit: number | null
   /** Maximum number of open files and sockets. `null` if unknown. */
   readonly openFilesLimit: number | null
@@ -39,7 +39,9 @@ export function readMachine(): Machine {
   }
 }
 
-/** The present limit, which can differ from that at the start. */
+/**
+ * Reads the container's memory limit in bytes again, because it can change while the process runs.
+ */
 export function readContainerLimit(): number | null {
   return readMemoryLimit(readOrNull)
 }

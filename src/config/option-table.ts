@@ -107,12 +107,15 @@ type TypeFor<T> = [T] extends [number]
           ? TextType
           : ChoiceType<T & string>
 
-/** The options above the current row. */
+/**
+ * The options that are known when a default is computed: all given ones, and the defaults of
+ * earlier rows.
+ */
 export type Filled = Partial<Options>
 
 export type OptionValue = Options[keyof Options]
 
-/** A row of any option. */
+/** A row of the option table, whatever the type of its value. */
 export interface AnyOptionRow {
   readonly type: ValueType
   /** The default, or a function that returns it. */
@@ -150,7 +153,10 @@ const DNS_NAME: TextType = {
   rule: 'a Kubernetes name of 1 to 253 lower-case letters, digits, dots and hyphens',
 }
 
-/** Values of `host` for all addresses of the machine: IPv4, IPv6 and IPv4, or what it has. */
+/**
+ * Values of `host` that listen on all addresses: `0.0.0.0` for IPv4, `::` for IPv6 and IPv4, and
+ * `*` for whichever the machine has.
+ */
 export const EVERY_ADDRESS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '*'])
 
 const FILE: TextType = { kind: 'text', pattern: /^[^\0]{1,4096}$/, rule: 'a path of 1 to 4096 characters' }
@@ -163,7 +169,10 @@ const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow',
  */
 const STORE_SHARE = 0.85
 const MARGIN_BYTES = 280 * MIB
-/** For a container that is too small for the margin. */
+/**
+ * The store gets at least this share of the container's memory, even if the container is too small
+ * for the margin.
+ */
 const LEAST_STORE_SHARE = 0.25
 
 /** The default of `maxInputBytes` is this share of `maxMemoryBytes`, up to a limit. */
@@ -172,15 +181,24 @@ const MOST_DEFAULT_INPUT_BYTES = 128 * MIB
 
 const LABEL_NAME = /^(?:[a-z0-9.-]{1,253}\/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/
 
-/** The default of `maxValueBytes` for a store, unless other options allow less. */
+/**
+ * Returns the default of `maxValueBytes` for a store of this size. Other options can lower that
+ * default.
+ */
 function valueBytesFor(maxMemoryBytes: number): number {
   return maxMemoryBytes >= 2 * GIB ? 32 * MIB : maxMemoryBytes >= 256 * MIB ? 16 * MIB : 8 * MIB
 }
 
-/** A body has room for a value in base64, which is a third longer. */
+/**
+ * A request body must hold a value in base64, which is a third longer than the value, and some JSON
+ * around it.
+ */
 const BODY_PER_VALUE_BYTE = 11 / 8
 
-/** By default, a protocol server accepts one connection for so much of the container's memory. */
+/**
+ * The default of `maxClients` is the container's memory divided by this, but at most
+ * `DEFAULT_CLIENTS`.
+ */
 const BYTES_PER_CLIENT = 512 * KIB
 const DEFAULT_CLIENTS = 10_000
 
@@ -484,7 +502,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxValueBytes: {
     type: { kind: 'size', min: 1, max: 32 * MIB },
-    // The other terms are what the relations between these options allow.
+    // The default stays within what the other options allow, so that `refuseContradictions` accepts
+    // it.
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB, outputBufferLimitBytes = 32 * MIB }) =>
       Math.floor(
         Math.min(
@@ -596,7 +615,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
 
 export const ENVIRONMENT_PREFIX = 'JACKDAW_'
 
-/** In the order of the table. */
+/** The names of all options, in the order of the table. */
 export const OPTION_NAMES = Object.keys(OPTION_TABLE) as readonly (keyof Options)[]
 
 /** Returns `--http-port` for `httpPort`. */

@@ -25,18 +25,19 @@ import {
 import { adviceForSetting, REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 import { describe, formatSize, parseValue } from './value-type.ts'
 
-/** JSON around a value in a request body. */
+/** Bytes that a request body needs for the JSON around a value. */
 const BODY_MARGIN_BYTES = 64
 /**
- * Space for the rest of a response and one write to the socket. Without it, one large response
- * could close the connection of a client that reads normally.
+ * Bytes that the output buffer needs besides two values: for the rest of a response, and for one
+ * write to the socket. Without them, one large response could close the connection of a client that
+ * reads normally.
  */
 const OUTPUT_MARGIN_BYTES = 256 * 1024
 
 /**
- * Start of a value that Kubernetes has set. For example, `JACKDAW_GRPC_PORT` is
- * `tcp://10.96.0.7:50051` in all pods that start after the Service `jackdaw-grpc`. No option
- * accepts such a value.
+ * Matches the value of a variable that Kubernetes has injected for a Service. For example,
+ * `JACKDAW_GRPC_PORT` is `tcp://10.96.0.7:50051` in all pods that start after the Service
+ * `jackdaw-grpc`. No option accepts such a value.
  */
 export const URL_OF_SERVICE = /^(?:tcp|udp|sctp):\/\//
 
@@ -59,7 +60,10 @@ const PROTOCOL_SERVERS = 4
 /** Maximum size of a value as a share of all memory, so that eviction can always free enough. */
 const MAX_VALUE_SHARE = 1 / 4
 
-/** `argv` are the arguments without the program's name. Throws `ConfigError`. */
+/**
+ * Reads and validates all options. `argv` has the arguments without the program's name. Throws
+ * `ConfigError`.
+ */
 export function readOptions(argv: readonly string[], env: Environment, machine: Machine): Options {
   const flags = readFlags(argv)
   const filled: Record<string, unknown> = {}
@@ -125,8 +129,8 @@ export function helpText(): string {
 }
 
 /**
- * Returns the default of an option. A text, such as the host name, is validated like a value of the
- * operator.
+ * Returns the default of an option. A computed text, such as the host name, is validated as if the
+ * operator had given it.
  */
 function fallbackOf(name: keyof Options, row: AnyOptionRow, filled: Filled, machine: Machine): OptionValue {
   if (typeof row.fallback !== 'function') return row.fallback

@@ -4,9 +4,12 @@
  */
 
 export interface RedisSetting {
-  /** As in `redis.conf`. A name that ends with `*` is a prefix. */
+  /** The names of the settings in `redis.conf`. A name that ends with `*` is a prefix. */
   readonly names: readonly string[]
-  /** Begins with a lower-case letter, and has no full stop. */
+  /**
+   * What to use instead. The text is inserted into messages, so it begins with a lower-case letter
+   * and has no full stop.
+   */
   readonly advice: string
 }
 

@@ -12,17 +12,23 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseAddress } from '../lib/address.ts'
 import type { Options } from './option-table.ts'
 
-/** The start does not wait longer for names that cannot be resolved. */
+/**
+ * Time limit for all DNS lookups together, so that names that cannot be resolved do not block the
+ * start.
+ */
 const LOOKUPS_MS = 3000
-/** Any port has the same route. */
+/** The destination port is arbitrary, because the route depends only on the address. */
 const PORT = 9
 
-/** Returns the source addresses for the addresses of a host. Empty if it has no route. */
+/**
+ * Returns the local addresses from which this machine reaches a host. The list is empty if there is
+ * no route.
+ */
 type Sources = (host: string) => Promise<readonly string[]>
 
 /**
- * Returns the one of `addresses` from which the seeds or `dnsName` are reached, or `null`. The own
- * seed comes first, because the other members use it.
+ * Returns the one of `addresses` from which the seeds or `dnsName` are reached, or `null`. The seed
+ * with this member's name is tried first, because the other members connect to its address.
  */
 export async function routedAddress(
   { name, seeds, dnsName }: Pick<Options, 'name' | 'seeds' | 'dnsName'>,

@@ -53,14 +53,17 @@ export interface KeysType {
   readonly kind: 'keys'
 }
 
-/** Error messages never contain it. */
+/** A password. Error messages never contain it. */
 export interface PasswordType {
   readonly kind: 'password'
 }
 
 export type ValueType = IntegerType | SizeType | TextType | ChoiceType<string> | SeedsType | KeysType | PasswordType
 
-/** Messages have 255 bytes for a member name. DNS allows 253 for a host name. */
+/**
+ * The syntax of a member's name. Messages between members have room for 255 bytes, and DNS allows
+ * 253 for a host name.
+ */
 export const MEMBER_NAME: TextType = {
   kind: 'text',
   pattern: /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/,

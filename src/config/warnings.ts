@@ -14,11 +14,14 @@ import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
  */
 const RUNTIME_BYTES = 200 * 2 ** 20
 /**
- * With less, garbage collection uses up the quota of whole periods, and the process pauses until
- * the next one.
+ * A lower CPU limit gets a warning: garbage collection then uses up the quota of a scheduling
+ * period, and the process is throttled until the next period.
  */
 const LEAST_CPUS = 0.5
-/** Enough connections for a member that only its own machine can reach. */
+/**
+ * A member that listens only on loopback gets no warning about the limit of open files if it can
+ * accept this many clients.
+ */
 const LEAST_LOCAL_CLIENTS = 1000
 
 /**
@@ -80,7 +83,10 @@ function hasLogins({ aclFile, passwordFile, password }: Options): boolean {
   return aclFile !== null || passwordFile !== null || password !== null
 }
 
-/** Images and charts of Redis and Valkey read these variables. */
+/**
+ * Returns a warning for each variable that the images and charts of Redis and Valkey read, and that
+ * Jackdaw ignores.
+ */
 function variablesOfRedis(options: Options, env: Environment): string[] {
   return Object.keys(env).flatMap((name) => {
     const [, kind] = /^(?:REDIS|VALKEY)_(PASSWORD|PASSWORD_FILE|ARGS|EXTRA_FLAGS)$/.exec(name) ?? []
