@@ -16,7 +16,7 @@ export interface BenchPlan {
   readonly keys: number
   readonly valueBytes: number
   readonly prefix: string
-  /** The run ends at the first of both limits. */
+  /** The load test ends after `maxCalls` calls or after `maxMs`, whichever comes first. */
   readonly maxCalls: number
   readonly maxMs: number
 }
@@ -37,11 +37,14 @@ export interface BenchReport {
   readonly all: Figures
   readonly get: Figures
   readonly set: Figures
-  /** Failed calls by error code. They count in no other value. */
+  /**
+   * The number of failed calls by error code. Failed calls are not included in the rates and
+   * latencies.
+   */
   readonly errors: Readonly<Record<string, number>>
 }
 
-/** Every run uses the same keys in the same order. */
+/** The seed is fixed, so that every load test uses the same keys in the same order. */
 const SEED = 1
 const KEYS_AT_A_TIME = 1000
 const NS_PER_MS = 1_000_000
@@ -51,7 +54,7 @@ export class Bench {
   readonly #plan: BenchPlan
   readonly #value: Buffer
   readonly #random = new SeededRandom(SEED)
-  /** In nanoseconds. */
+  /** The latencies of successful calls, in nanoseconds. */
   readonly #histograms = { all: createHistogram(), get: createHistogram(), set: createHistogram() }
   readonly #errors = new Map<string, number>()
   #begun = 0
@@ -152,7 +155,7 @@ function figuresOf(histogram: RecordableHistogram, seconds: number): Figures {
   }
 }
 
-/** Milliseconds with three decimals. */
+/** Rounds to three decimals. */
 function round(value: number): number {
   return Number(value.toFixed(3))
 }

@@ -1,6 +1,7 @@
 /**
  * The command `cluster`: prints one line for each member as the connected member sees it, or the
- * whole report of CLUSTER REPORT with `--json`. `explain` does the same for one key.
+ * whole report of CLUSTER REPORT with `--json`. The command `explain` prints where one key is, or
+ * why it is gone.
  */
 
 import { ProtocolError } from '../client/index.ts'
@@ -83,7 +84,7 @@ export function addClusterCommand(shell: Shell): void {
   ).action(withClient(shell, explain))
 }
 
-/** Prints why a key is there or not. */
+/** Prints the facts and the members of a key, or the reason why the key does not exist. */
 async function explain({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
   const reply = await client.command(['EXPLAIN', String(operands[0])], { idempotent: true })
   if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return an explanation')

@@ -10,7 +10,7 @@ interface Reader {
 
 const strings = (items: readonly Buffer[]): unknown[] => items.map(toJsonBytes)
 
-/** By the reply of TYPE. */
+/** How each kind of collection is read, by the name that TYPE returns for it. */
 const READERS: Readonly<Record<string, Reader>> = {
   list: { words: ['LRANGE', '0', '-1'], toJson: strings },
   set: { words: ['SMEMBERS'], toJson: strings },

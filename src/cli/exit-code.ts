@@ -14,7 +14,7 @@ export const EXIT = {
   unreachable: 4,
   /** The login failed or is missing, or the user lacks a permission. */
   denied: 5,
-  /** An export or import has ended, but has left something out. */
+  /** An export or import has finished, but has left out some data. */
   incomplete: 6,
 } as const
 

@@ -5,19 +5,24 @@ export function isUnknownCommand(error: unknown): boolean {
   return error instanceof ServerError && error.message.includes('unknown command')
 }
 
-/** RESTORE was refused because the server does not know the type or the format of the value. */
+/**
+ * True if RESTORE was refused because the server does not know the type or the format of the value.
+ */
 export function isUnreadableDump(error: unknown): boolean {
   return error instanceof ServerError && /Bad data format|DUMP payload version/.test(error.message)
 }
 
-/** The key, the value or an argument is over a limit of the server. */
+/** True if the key, the value or an argument exceeds a limit of the server. */
 export function isTooLarge(error: unknown): boolean {
   return (
     error instanceof ValueTooLargeError || (error instanceof ServerError && error.message.includes('over the limit'))
   )
 }
 
-/** Reads an entry. On a Redis server, which has no JSON type here, it uses GET and PTTL. */
+/**
+ * Reads an entry. Redis has no GETENTRY, so there the function falls back to GET and PTTL, and
+ * returns no version.
+ */
 export async function lookUp(
   client: JackdawClient,
   key: Buffer,

@@ -8,8 +8,8 @@ export function toJsonBytes(bytes: Buffer): JsonBytes {
 }
 
 /**
- * Returns null if `value` is neither of both, has an incomplete surrogate pair, or has invalid
- * Base64.
+ * Decodes the result of `toJsonBytes`. Returns null if `value` has another form, an incomplete
+ * surrogate pair, or invalid Base64.
  */
 export function fromJsonBytes(value: unknown): Buffer | null {
   if (typeof value === 'string') return value.isWellFormed() ? Buffer.from(value) : null

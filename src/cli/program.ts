@@ -42,7 +42,10 @@ The password comes from --password-file, JACKDAW_PASSWORD or JACKDAW_PASSWORD_FI
 
 Results go to stdout, messages to stderr.`
 
-/** `argv` are the arguments without the program's name. Internal errors are thrown. */
+/**
+ * Runs one command and returns its exit code. `argv` has the arguments without the program's name.
+ * Internal errors are thrown.
+ */
 export async function run(argv: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const program = new Command('jackdaw')
     .description('Jackdaw, a replicated in-memory cache: server and command-line client')
@@ -71,7 +74,10 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   }
 }
 
-/** In `redis-cli`, `-h` names the host. Here it would print the help, with exit code 0. */
+/**
+ * Refuses `-h HOST`. In `redis-cli`, `-h` names the host, but here it would print the help and exit
+ * with 0.
+ */
 function refuseHostOption(program: Command, argv: readonly string[]): void {
   const at = argv.findIndex((word) => word === '-h' || word === '--')
   const next = argv[at] === '-h' ? argv[at + 1] : undefined

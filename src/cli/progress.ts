@@ -3,13 +3,16 @@ import cliProgress from 'cli-progress'
 import type { Terminal } from './terminal.ts'
 
 export interface Progress {
-  /** Completed amount, in the unit of the total. */
+  /** Sets the completed amount, counted like the total. */
   update(done: number): void
   /** Ends the updates. The bar stays visible. */
   stop(): void
 }
 
-/** `total` is in `unit`, or null if it is unknown. The bar then shows only the amount. */
+/**
+ * Starts a progress bar. `unit` labels the numbers, such as `keys`. If `total` is null, only the
+ * completed amount is shown.
+ */
 export function startProgress(terminal: Terminal, total: number | null, unit: string): Progress {
   if (!terminal.watched) return { update: () => {}, stop: () => {} }
   const format =

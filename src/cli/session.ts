@@ -17,13 +17,13 @@ import type { Terminal } from './terminal.ts'
 
 export interface Session<Options> {
   readonly client: JackdawClient
-  /** Opens another client with these changes of the options. It is also closed at the end. */
+  /** Opens another client with some options changed. The client is closed when the command ends. */
   readonly openClient: (changes?: ClientOptions) => JackdawClient
   readonly terminal: Terminal
   /** Whether to print JSON. */
   readonly json: boolean
   readonly options: Options
-  /** The arguments of the command, as in `processedArgs`. */
+  /** The positional arguments of the command, as in commander's `processedArgs`. */
   readonly operands: readonly unknown[]
 }
 
@@ -49,7 +49,10 @@ export interface Shell {
 }
 
 const DEFAULT_TIMEOUT_MS = 5000
-/** The limit of the client. A Redis server can have more databases than Jackdaw. */
+/**
+ * The highest database number that the client accepts. A Redis server can have more databases than
+ * Jackdaw.
+ */
 const MAX_DATABASE = 65_535
 
 /** Adds a command with the shared options. `name` contains the arguments in commander's syntax. */
@@ -74,7 +77,8 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
       .option('--tls', 'connect with TLS, as for an address that begins with rediss://')
       .option('--cacert <file>', 'CA certificates for TLS (default: those of Node.js)')
       .option('--cert <file>', 'client certificate for TLS')
-      // Some commands have `--key` for a key of the cache.
+      // The option is not called `--key`, because some commands use that name for a key of the
+      // cache.
       .option('--cert-key <file>', 'private key of the client certificate')
       .option('--sni <host>', 'name in the certificates of all members (default: the host of the address)')
       .addOption(
@@ -113,8 +117,8 @@ export function acknowledged({ ack }: AckOptions): ClientOptions {
 }
 
 /**
- * Returns an action that opens a client, runs `body` and closes the client. `own` returns client
- * options of the command.
+ * Returns an action that opens a client, runs `body` and closes the client. `own` derives further
+ * client options from the options of the command.
  */
 export function withClient<Options>(
   shell: Shell,
@@ -161,9 +165,9 @@ export function withClient<Options>(
 }
 
 /**
- * A password as an argument would be visible in the list of processes, so there is no such option.
- * The variables are those of the server, so that the command works in a pod. Empty ones have no
- * effect.
+ * Reads the login from a file or the environment. There is no option for the password itself,
+ * because arguments are visible in the list of processes. The variables are the same as the
+ * server's, so the command works in a pod. Empty variables are ignored.
  */
 function credentialsOf({ user = '', passwordFile }: CommonOptions): Credentials | null {
   const { JACKDAW_PASSWORD: given = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
@@ -180,7 +184,8 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
     file === undefined ? [] : [[name, readFileSync(file)]],
   )
   const options: TlsOptions = { ...Object.fromEntries(files), ...(sni === undefined ? {} : { servername: sni }) }
-  // Also for clients with other addresses, such as those of the nodes of a cluster.
+  // `rediss://` turns TLS on as an option, so that it also applies to clients with other addresses,
+  // such as the nodes of a Redis Cluster.
   const isOn = tls === true || address.some((one) => one.startsWith('rediss://'))
   return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
 }
@@ -192,7 +197,10 @@ function readPassword(file: string): string {
   return password
 }
 
-/** Manifests may contain empty variables, which have no effect. */
+/**
+ * Splits a comma-separated list of addresses. Empty items are dropped, because manifests may
+ * contain empty variables.
+ */
 function listOf(text: string): string[] {
   return text
     .split(',')

@@ -8,7 +8,10 @@ import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, type Session, type Shell, withClient } from './session.ts'
 import { table } from './table.ts'
 
-/** The members get 5 s to examine their keys. After that, their estimate is printed. */
+/**
+ * The command polls for up to 5 s until the members have scanned all their keys. After that, it
+ * prints their estimate.
+ */
 const RETRIES = 10
 const RETRY_MS = 500
 
@@ -126,7 +129,10 @@ function prefix({ name, database, isNested }: Prefix): string {
   return `${isNested ? '  ' : ''}${key({ name: name || '(no prefix)', database })}`
 }
 
-/** Clients choose keys and names, and must not control the operator's terminal with them. */
+/**
+ * Escapes control characters. Clients choose keys and names, and must not be able to control the
+ * operator's terminal with them.
+ */
 function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (found) => `\\x${found.charCodeAt(0).toString(16).padStart(2, '0')}`)
 }

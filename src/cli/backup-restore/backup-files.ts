@@ -1,6 +1,6 @@
 /**
- * Files of exports. The name of a file decides about its compression: `.zst` or `.gz`. Reading
- * recognises both by their first bytes. In a folder, each export has a file with its time.
+ * Backup files. The extension of a file selects its compression: `.zst` or `.gz`. Reading
+ * recognises both by their first bytes. In a folder, each backup is a file whose name has its time.
  */
 import { createReadStream, createWriteStream } from 'node:fs'
 import { readdir, rename, rm, stat } from 'node:fs/promises'
@@ -26,10 +26,11 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
   const partial = path + PARTIAL
   const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
   try {
-    // A file that exists would keep its mode, and a link would be followed.
+    // Remove a leftover first: opening an existing file would keep its permissions, and would
+    // follow a symbolic link.
     await rm(partial, { force: true })
     const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
-    // The lines of one page may have many megabytes.
+    // Buffer only one page at a time, because the lines of a page may have many megabytes.
     await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
     await rename(partial, path)
   } catch (error) {
@@ -56,7 +57,7 @@ export async function writeToFolder(
   for (const each of [...exportsIn(names).slice(keep()), ...interrupted]) await rm(join(folder, each))
 }
 
-/** Newest first. */
+/** Returns the names that belong to backups, newest first. */
 function exportsIn(names: readonly string[]): string[] {
   return names
     .filter((name) => NAME.test(name))
@@ -75,7 +76,10 @@ export async function openFile(
   return { file: createReadStream(name, { highWaterMark: 1024 * 1024 }), bytes: size }
 }
 
-/** The content, without its compression. Throws `UsageError` if the compressed data are damaged. */
+/**
+ * Yields the input, decompressed if it is gzip or zstd. Throws `UsageError` if the compressed data
+ * are damaged.
+ */
 export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   const { first, chunks } = await peek(input, ZSTD.length)
   const startsWith = (magic: Buffer): boolean => first.subarray(0, magic.length).equals(magic)
@@ -84,7 +88,10 @@ export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerato
   else yield* chunks
 }
 
-/** Returns at least the first `bytes` bytes, if there are as many, and all chunks. */
+/**
+ * Reads the first `bytes` bytes or more without consuming them: `chunks` yields the whole input.
+ * `first` is shorter only if the input is.
+ */
 export async function peek(
   input: AsyncIterable<Buffer>,
   bytes: number,
@@ -105,7 +112,8 @@ export async function peek(
 
 async function* through(chunks: AsyncIterable<Buffer>, decompressor: Duplex): AsyncGenerator<Buffer, void, undefined> {
   const done = pipeline(Readable.from(chunks), decompressor)
-  // The loop below throws the same error.
+  // The rejection can be ignored here, because reading the decompressor below throws the same
+  // error.
   done.catch(() => {})
   try {
     yield* decompressor

@@ -53,7 +53,7 @@ async function exportAll({
     exported = entries
     progress.update(done)
   })
-  // An export with losses does not replace older ones.
+  // Older backups are deleted only if this one is complete.
   const keep = (): number => (losses.count === 0 ? (options.keep ?? Infinity) : Infinity)
   try {
     if (inFolder) await writeToFolder(file, keep, Date.now(), lines)
@@ -88,7 +88,8 @@ async function importAll({ client, openClient, terminal, json, operands }: Sessi
     await importEntries(entries, { clientOf, counts, nowMs: Date.now, onLoss: losses.report, onBatch })
   } finally {
     progress.stop()
-    // Also printed after a failure, so that the user knows how many entries were stored.
+    // The summary is also printed after a failure, so that the user knows how many entries were
+    // stored.
     const { imported, asText, expired } = counts
     const loss = imported === 0 ? null : await evictions?.settle()
     if (loss) losses.report(loss)

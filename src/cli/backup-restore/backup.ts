@@ -1,7 +1,7 @@
 /**
- * Export: reads all entries of all databases. Jackdaw returns them slot by slot, so that changes of
- * several keys in one slot are exported completely or not at all. A slot may be read twice while
- * members change, which does no harm at the import.
+ * Backup (`jackdaw export`): reads all entries of all databases. Jackdaw returns them slot by slot,
+ * so that changes of several keys in one slot are exported completely or not at all. A slot may be
+ * read twice while members change, which does no harm at the import.
  *
  * `foreign-export.ts` reads Redis and Valkey.
  */
@@ -14,7 +14,9 @@ import { exportCluster, exportServer, type OpenClient } from './foreign-export.t
 import type { OnLoss } from './losses.ts'
 import { withRetries } from './retries.ts'
 
-/** Cursors of EXPORT are positions in slots. */
+/**
+ * Each slot has this many consecutive cursors of EXPORT, so a cursor tells how many slots are done.
+ */
 const CURSORS_PER_SLOT = 4096
 
 export async function openExport(client: JackdawClient, openClient: OpenClient, onLoss: OnLoss): Promise<Export> {
@@ -28,7 +30,10 @@ export async function openExport(client: JackdawClient, openClient: OpenClient, 
   }
 }
 
-/** Returns the lines of an export. `onPage` is called when the lines of a page were taken. */
+/**
+ * Returns the lines of an export. `onPage` is called after the consumer has taken the lines of a
+ * page.
+ */
 export async function* dumpLines(
   pages: AsyncIterable<ExportPage>,
   onPage: (exported: number, done: number) => void,
@@ -57,10 +62,15 @@ async function* readSlots(client: JackdawClient, first: SlotPage): AsyncGenerato
   yield { entries: page.entries, done: SLOT_COUNT }
 }
 
-/** Database, key, kind, the last part of the value, expiry and tags. */
+/**
+ * One entry in a reply of EXPORT. A large value arrives in parts, and the entry has the last part.
+ */
 type ExportedEntry = [number, Buffer, Buffer, Buffer, number, ...Buffer[]]
 
-/** A page may take several replies. If the member loses its rest, the page is read again. */
+/**
+ * Reads one page of EXPORT, which may take several replies. If the member no longer has the rest of
+ * the page, as after a failover, the whole page is read again.
+ */
 function readPage(client: JackdawClient, from: string): Promise<SlotPage> {
   return withRetries(async () => {
     const entries: DumpEntry[] = []

@@ -11,8 +11,9 @@ import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
 const MAX_LINE_BYTES = 300 * 1024 * 1024
 
 /**
- * Throws `UsageError` after the entries before a malformed line or a missing end. `onLoss` gets the
- * data of an RDB file that are no entries.
+ * Yields the entries of the input. At a malformed line or a missing end mark, throws `UsageError`
+ * after yielding the earlier entries. `onLoss` is called for data in an RDB file that is not an
+ * entry, such as functions.
  */
 export async function* readEntries(
   input: AsyncIterable<Buffer>,

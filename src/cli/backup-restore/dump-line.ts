@@ -8,8 +8,9 @@
  * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
  * A string or a JSON value can have an array of `"tags"`.
  *
- * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`.
- * Without the last one, the export was interrupted. Other programs need to write neither.
+ * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`. A
+ * file with the first mark but not the last one is from an interrupted export. Files of other
+ * programs may omit both marks.
  */
 import { refusalOfTags } from '../../model/tags.ts'
 import { fromJsonBytes, toJsonBytes } from '../json-bytes.ts'
@@ -20,19 +21,22 @@ export interface DumpEntry {
   readonly key: Buffer
   readonly value: Buffer
   readonly kind: DumpKind
-  /** Since 1970. Null if the entry does not expire. */
+  /** The expiry in ms since 1970, or null if the entry does not expire. */
   readonly expiresAtMs: number | null
   readonly database: number
   readonly tags?: readonly Buffer[]
 }
 
-/** The first line, or the last one with the number of entries. */
+/** The first line of an export, or its last line with the number of entries. */
 export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
 
 const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
 
-/** Redis has times of 63 bits. Those after the year 287,000 become the latest exact number. */
+/**
+ * Clamps an expiry time of Redis, which has 63 bits, to the integers that JavaScript represents
+ * exactly (up to the year 287,000).
+ */
 export function expiryOf(unixMs: number): number {
   return Math.max(1, Math.min(unixMs, Number.MAX_SAFE_INTEGER))
 }

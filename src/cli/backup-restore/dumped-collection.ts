@@ -1,6 +1,6 @@
 /**
- * Stores a collection with the commands that add items, if the server refuses it for RESTORE: it is
- * larger than an argument may be, or has a format that the server does not know. Other clients can
+ * Stores a dumped collection item by item (RPUSH, SADD and so on) if the server refuses RESTORE,
+ * because the dump is larger than an argument may be or has an unknown format. Other clients can
  * see a part of the collection until the last command.
  */
 import { type Argument, type JackdawClient, ServerError } from '../../client/index.ts'
@@ -14,23 +14,28 @@ import { readLength, readString } from '../../rdb/strings.ts'
 import { isTooLarge } from '../foreign-server.ts'
 import type { DumpEntry } from './dump-line.ts'
 
-/** The arguments for one item. */
+/** The command arguments that add one item, such as a field and its value. */
 type Words = readonly (Buffer | string)[]
-/** Null for a field of a hash that expires. */
+/**
+ * One item of a collection, or null for a field of a hash that has its own expiry and is left out.
+ */
 type Item = Words | null
 type ReadItems = (reader: ByteReader) => Iterable<Item>
 
-/** After the value: its version and checksum. */
+/** A dump ends with its RDB version (2 bytes) and a checksum. */
 const FOOTER_BYTES = 10
 const CHECKSUM_BYTES = 8
 const PLAIN_NODE = 1
-/** Limits of one command, which the server executes in one turn. */
+/**
+ * Limits for one command. The server executes a command without interruption, so a larger one would
+ * delay other clients.
+ */
 const BYTES_AT_A_TIME = 128 * 1024
 const ITEMS_AT_A_TIME = 1000
 
 const string = (reader: ByteReader): Buffer => readString(reader, () => {})
 
-/** A length, and so many groups of items. */
+/** Returns a reader that reads a count, and then calls `read` that many times. */
 function counted(read: ReadItems): ReadItems {
   return function* (reader) {
     for (let left = readLength(reader); left > 0; left--) yield* read(reader)
@@ -38,8 +43,9 @@ function counted(read: ReadItems): ReadItems {
 }
 
 /**
- * The same in random order. An export has members and fields in the order of their hashes, which
- * would leave all leaves half full: the collection would need 40 % more memory than before.
+ * Like `counted`, but yields the items in random order. A dump has the elements of sets and hashes
+ * in the order of their hashes. Inserting them in that order would leave all leaves half full, and
+ * the collection would need 40 % more memory.
  */
 function shuffled(read: (reader: ByteReader) => readonly Item[]): ReadItems {
   return function* (reader) {
@@ -52,7 +58,10 @@ function shuffled(read: (reader: ByteReader) => readonly Item[]): ReadItems {
   }
 }
 
-/** A compact list in one string, with `width` strings for each item. */
+/**
+ * Returns a reader for a compact encoding (listpack, ziplist, zipmap or intset) in one string. Each
+ * item consists of `width` elements.
+ */
 function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]): Item => words): ReadItems {
   return function* (reader) {
     const words: Buffer[] = []
@@ -62,7 +71,10 @@ function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]
   }
 }
 
-/** Redis begins a hash with expiring fields with the earliest expiry. */
+/**
+ * Returns a reader that skips 8 bytes first: Redis begins a hash with expiring fields with their
+ * earliest expiry.
+ */
 function afterExpiry(read: ReadItems): ReadItems {
   return (reader) => {
     reader.skip(8)
@@ -101,7 +113,10 @@ const redisExpiringField: ReadItems = (reader) => {
   return [expires ? null : item]
 }
 
-/** By the types of `rdb.h`: the command that adds items, and how they are read. */
+/**
+ * For each value type of `rdb.h` in Redis: the command that adds items, and the reader of the
+ * items.
+ */
 const TYPES: Readonly<Record<number, readonly [string, ReadItems]>> = {
   1: ['RPUSH', counted(plain)],
   2: ['SADD', shuffled(plain)],
@@ -128,8 +143,9 @@ export function isCollection(dumped: Buffer): boolean {
 }
 
 /**
- * Returns the numbers of items that were stored, and of expiring fields. These are left out,
- * because they would never expire. Throws `MalformedError` before anything is changed.
+ * Replaces the key by the dumped collection. Returns the number of stored items, and that of hash
+ * fields with an expiry. Such fields are left out, because they would never expire. Throws
+ * `MalformedError` before anything is changed.
  */
 export async function storeByItems(
   client: JackdawClient,
@@ -143,7 +159,8 @@ export async function storeByItems(
     try {
       await sendPart(client, entry, [[command, key, ...items.flat()]])
     } catch (error) {
-      // `maxValueBytes` limits the items of a command together.
+      // `maxValueBytes` limits the total size of the items of a command, so split them in two and
+      // retry.
       if (items.length === 1 || !isTooLarge(error)) throw error
       await add(items.slice(0, items.length >> 1))
       await add(items.slice(items.length >> 1))
@@ -157,7 +174,10 @@ export function isStream(dumped: Buffer): boolean {
   return STREAM_TYPES.includes(dumped[0] ?? -1)
 }
 
-/** Throws `MalformedError` before anything is changed. Consumers count as seen just now. */
+/**
+ * Replaces the key by the dumped stream, with its consumer groups. The idle times of consumers
+ * start again at 0. Throws `MalformedError` before anything is changed.
+ */
 export async function storeStream(client: JackdawClient, entry: DumpEntry): Promise<void> {
   const { key, value } = entry
   const read = (): ReturnType<typeof readStream> => readStream(readerOf(value), value[0] as number)
@@ -171,7 +191,8 @@ export async function storeStream(client: JackdawClient, entry: DumpEntry): Prom
 function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: StreamEnd): Generator<Words> {
   const allPending = end.groups.flatMap(({ consumers }) => consumers.flatMap(({ pending }) => pending))
   const pendingIds = allPending.map(({ id }) => id).sort((a, b) => b.compare(a))
-  // Only an entry that exists can be claimed. So a deleted one that is pending gets a placeholder.
+  // XCLAIM works only for an entry that exists. So a pending entry that was deleted is added as a
+  // placeholder, claimed, and deleted again.
   const placeholders: string[] = []
   let last: Buffer = Buffer.alloc(STREAM_ID_BYTES)
   const addPlaceholders = function* (before: Buffer | null): Generator<Words> {
@@ -192,7 +213,8 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
   if (formatStreamId(last) === '0-0') yield ['XADD', key, 'MAXLEN', '0', '0-1', '', '']
   for (const group of end.groups) yield* groupCommands(key, group)
   for (const id of placeholders) yield ['XDEL', key, id]
-  // Servers before Redis 7.0 have no counters, and only groups need them.
+  // Redis before 7.0 does not know the counters of XSETID, so they are sent only if the groups of
+  // the source have counters.
   const hasCounters = end.groups.some(({ entriesRead }) => entriesRead !== null)
   const counters = ['ENTRIESADDED', String(end.entriesAdded), 'MAXDELETEDID', formatStreamId(end.maxDeletedId)]
   yield ['XSETID', key, formatStreamId(end.lastId), ...(hasCounters ? counters : [])]
@@ -231,7 +253,8 @@ async function sendPart(
   { key, expiresAtMs }: DumpEntry,
   commands: readonly (readonly Argument[])[],
 ): Promise<void> {
-  // With each part, so that an interrupted import leaves no key without its expiry.
+  // The expiry is sent with each part, so that an interrupted import leaves no key without its
+  // expiry.
   const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', key, expiresAtMs]]
   const replies = await client.pipeline([...commands, ...expiry])
   const refusal = replies.find((reply) => reply instanceof ServerError)
@@ -258,7 +281,7 @@ function check(value: Buffer, read: ReadItems): { readonly stored: number; reado
   return counts
 }
 
-/** The items of each command. A large item has a command of its own. */
+/** Groups the items into one list for each command. A large item gets a command of its own. */
 function* partsOf(items: Iterable<Item>): Generator<Words[], void, undefined> {
   let part: Words[] = []
   let bytes = 0

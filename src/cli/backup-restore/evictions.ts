@@ -12,21 +12,29 @@ import type { Loss } from './losses.ts'
 import { withRetries } from './retries.ts'
 
 interface Reading {
-  /** By the run ID of a process. A restarted member has a new ID, and counts from 0. */
+  /**
+   * The number of evictions of each process, by its `run_id`. A restarted member has a new ID, and
+   * counts from 0.
+   */
   readonly counts: ReadonlyMap<string, number>
-  /** The cluster may have members that are not counted. */
+  /** True if the cluster may have members that `counts` lacks. */
   readonly isPartial: boolean
 }
 
 type Read = (client: JackdawClient) => Promise<Reading | null>
 
-/** Primaries evict after a write is acknowledged. Counters are final if they rest this long. */
+/**
+ * Primaries may evict after they have acknowledged a write. The counters are taken as final when
+ * they have not changed for this long.
+ */
 const SETTLE_MS = 200
-/** Limits the wait, because the counters never rest while other clients write. */
+/**
+ * The counters are polled at most this often, because they keep growing while other clients write.
+ */
 const SETTLE_ROUNDS = 10
 
 export class Evictions {
-  /** Since `start`, as of the last `settle`. */
+  /** The number of evictions between `start` and the last call of `settle`. */
   count = 0
   readonly #client: JackdawClient
   readonly #read: Read
@@ -77,7 +85,10 @@ export class Evictions {
   }
 }
 
-/** Returns `null` after an error of the client. The import reports those that affect it too. */
+/**
+ * Reads the counters with retries. Returns `null` after a client error: if the error also affects
+ * the import, the import reports it.
+ */
 async function attempt(read: Read, client: JackdawClient): Promise<Reading | null> {
   const unknown = (error: unknown): null => {
     if (error instanceof JackdawError) return null

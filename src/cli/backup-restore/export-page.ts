@@ -9,7 +9,7 @@ export interface ExportPage {
 
 export interface Export {
   readonly total: number
-  /** The unit of `total`. */
+  /** What `total` counts, such as `slots` or `keys`. */
   readonly unit: string
   readonly pages: AsyncIterable<ExportPage>
 }

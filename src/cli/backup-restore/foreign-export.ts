@@ -20,7 +20,7 @@ interface Source {
 
 /** Number of keys that are read at a time. Their values must fit into memory. */
 const KEYS_AT_A_TIME = 64
-/** As PTTL and PEXPIRETIME reply. */
+/** The special replies of PTTL and PEXPIRETIME. */
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
@@ -29,7 +29,10 @@ export async function exportServer(client: JackdawClient, openClient: OpenClient
   return exportOf(await sourcesOf(client, openClient), onLoss)
 }
 
-/** The export fails if slots move meanwhile, because a scan misses keys that move behind it. */
+/**
+ * Exports all primaries of a Redis Cluster. The export fails if slots move meanwhile, because a
+ * scan misses keys that move to a node that it has finished.
+ */
 export async function exportCluster(openClient: OpenClient, onLoss: OnLoss): Promise<Export> {
   const client = openClient({ clusterNode: true })
   const primaries = await readPrimaries(client)
@@ -38,7 +41,7 @@ export async function exportCluster(openClient: OpenClient, onLoss: OnLoss): Pro
   if (served < SLOT_COUNT) onLoss({ reason: `no node of the cluster serves ${SLOT_COUNT - served} of the slots` })
   const sources: Source[] = []
   for (const { address } of primaries) {
-    // The only node of a cluster does not know its own host.
+    // The node of a cluster with one node reports no host, so the configured address is used.
     const node = { clusterNode: true, ...(address.startsWith(':') ? {} : { addresses: [address] }) }
     sources.push(...(await sourcesOf(openClient(node), (changes) => openClient({ ...node, ...changes }))))
   }
@@ -75,7 +78,8 @@ async function readPrimaries(client: JackdawClient): Promise<{ address: string; 
 }
 
 async function reportFunctions(client: JackdawClient, onLoss: OnLoss): Promise<void> {
-  // An error means that the server has no functions, or that they are not those of this user.
+  // An error reply is ignored: the server does not support functions, or this user may not list
+  // them.
   const [libraries] = await client.pipeline([['FUNCTION', 'LIST']], { idempotent: true })
   for (const library of Array.isArray(libraries) ? libraries : [])
     onLoss({ reason: `the library of functions ${(library as Reply[])[1]} is not exported` })
@@ -138,7 +142,7 @@ async function readExpiry(client: JackdawClient, key: Buffer): Promise<number> {
   } catch (error) {
     if (!isUnknownCommand(error)) throw error
   }
-  // Before Redis 7.0.
+  // Redis before 7.0 has no PEXPIRETIME.
   const ttlMs = Number(await client.command(['PTTL', key]))
   return ttlMs < 0 ? ttlMs : Date.now() + ttlMs
 }

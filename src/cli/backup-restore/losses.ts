@@ -1,4 +1,7 @@
-/** Losses: what a transfer leaves out. Each is named at once, so that no list of them grows. */
+/**
+ * Losses: the data that a backup or a restore leaves out. Each loss is printed at once and only
+ * counted, so that memory does not grow with their number.
+ */
 import { EXIT, type ExitCode } from '../exit-code.ts'
 import { toJsonBytes } from '../json-bytes.ts'
 import type { Terminal } from '../terminal.ts'
@@ -6,7 +9,7 @@ import type { Terminal } from '../terminal.ts'
 export interface Loss {
   /** What is missing and why, as in `stored without its tags`. Never contains a value. */
   readonly reason: string
-  /** Absent for data without a key, such as a library of functions. */
+  /** The affected key. Data without a key, such as a library of functions, has none. */
   readonly key?: Buffer
   readonly database?: number
 }
@@ -27,12 +30,12 @@ export class Losses {
     return this.count === 0 ? EXIT.ok : EXIT.incomplete
   }
 
-  /** For the summary in JSON. */
+  /** The field that reports the losses in the JSON summary. Empty if there are none. */
   get field(): { readonly losses?: number } {
     return this.count === 0 ? {} : { losses: this.count }
   }
 
-  /** For the summary in words. */
+  /** The end of the summary line that reports the losses. Empty if there are none. */
   get words(): string {
     return this.count === 0 ? '' : `; not complete: see the ${this.count === 1 ? 'loss' : `${this.count} losses`} above`
   }

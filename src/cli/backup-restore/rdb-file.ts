@@ -19,7 +19,7 @@ import type { OnLoss } from './losses.ts'
 export const RDB_MAGIC_BYTES = 9
 const MAGIC = /^(?:REDIS\d|VALKEY)\d{3}$/
 
-/** Operations. */
+/** The opcodes of an RDB file. */
 const SLOT_INFO = 244
 const FUNCTION = 245
 const MODULE_DATA = 247
@@ -47,14 +47,17 @@ const EXPIRING_HASH_LISTPACK = 25
 /** Types whose value is one string. */
 const COMPACT: ReadonlySet<number> = new Set([9, 10, 11, 12, 13, 16, 17, 20])
 
-/** Checksums exist since this version. 0 means that they are turned off. */
+/**
+ * RDB files have a checksum since this version. A checksum of 0 means that the server has turned
+ * checksums off.
+ */
 const CHECKSUM_VERSION = 5
 const NO_CHECKSUM = Buffer.alloc(8)
-/** Above the largest value of Jackdaw and the largest string of Redis. */
+/** The longest value that is read. Neither Jackdaw nor a string of Redis allows more. */
 const MAX_VALUE_BYTES = 512 * 1024 * 1024
-/** A length or the head of a string is shorter. */
+/** An upper bound for the size of an encoded length, or of the header of a string. */
 const MAX_HEAD_BYTES = 20
-/** A server that sends a file without a disk ends it with this many hexadecimal digits. */
+/** A file from diskless replication ends with a mark of this many hexadecimal digits. */
 const END_MARK_BYTES = 40
 const INITIAL_BYTES = 4 * 1024 * 1024
 
@@ -197,7 +200,10 @@ class RdbFile {
     await this.#input.skipStrings(1)
   }
 
-  /** The score is text after its length. From 253 on, the length stands for a special value. */
+  /**
+   * Skips an element of an old sorted set. Its score is text after a length byte. Lengths from 253
+   * on stand for NaN and the infinities, and have no text.
+   */
   async #skipOldScore(): Promise<void> {
     await this.#input.skipStrings(1)
     const length = await this.#input.u8()
@@ -212,7 +218,10 @@ class RdbFile {
     })
   }
 
-  /** Numbers and strings follow the module's id, each after a code for its type. 0 is the end. */
+  /**
+   * Skips the data of a module: its id, and then numbers and strings, each after a code for its
+   * type. The code 0 ends the data.
+   */
   async #skipModule(): Promise<void> {
     const input = this.#input
     await input.skipLengths(1)
@@ -228,11 +237,13 @@ class RdbFile {
   async #skipStream(version: number): Promise<void> {
     const input = this.#input
     await this.#repeat(() => input.skipStrings(2))
-    // The number of items, and the last id; then the first and the last deleted id, and a counter.
+    // Skip the number of entries and the last ID. From version 2 on, the first ID, the last deleted
+    // ID and the count of added entries follow.
     await input.skipLengths(version === 1 ? 3 : 8)
     await this.#repeat(() => this.#skipConsumerGroup(version))
     if (version < 4) return
-    // The ids of producers that repeat messages, between limits and counters.
+    // Skip the state for idempotent producers: two limits, the message IDs of each producer, and
+    // two counters.
     await input.skipLengths(2)
     await this.#repeat(async () => {
       await input.skipStrings(1)
@@ -248,7 +259,7 @@ class RdbFile {
     const input = this.#input
     await input.skipStrings(1)
     await input.skipLengths(version === 1 ? 2 : 3)
-    // Messages that are not acknowledged: of the group, and of each consumer.
+    // Skip the pending entries of the group, and then the consumers with their pending entries.
     await this.#repeat(async () => {
       await input.skip(16 + 8)
       await input.skipLengths(1)
@@ -261,7 +272,10 @@ class RdbFile {
   }
 }
 
-/** The bytes of a file, from a mark on in one buffer. */
+/**
+ * Reads a file sequentially. All bytes since the last call of `mark` stay in one buffer, so that a
+ * whole value can be returned.
+ */
 class Input {
   readonly #chunks: AsyncIterator<Buffer>
   readonly #sum = new Crc64()
@@ -283,7 +297,7 @@ class Input {
     this.#mark = this.#at
   }
 
-  /** Returns a copy. */
+  /** Returns a copy of the bytes since the last call of `mark`. */
   marked(): Buffer {
     return Buffer.from(this.#buffer.subarray(this.#mark, this.#at))
   }
@@ -346,7 +360,7 @@ class Input {
     if (!(await this.#tryToHave(length))) throw new MalformedError('it ends early')
   }
 
-  /** Returns false if the file has fewer bytes. */
+  /** Reads until `length` unread bytes are buffered. Returns false if the file ends first. */
   async #tryToHave(length: number): Promise<boolean> {
     if (this.#at - this.#mark + length > MAX_VALUE_BYTES)
       throw new MalformedError('it has a value of more than 512 MiB')
@@ -363,7 +377,7 @@ class Input {
       this.#addToSum()
       const kept = this.#buffer.subarray(this.#mark, this.#end)
       const needed = kept.length + chunk.length
-      // Doubled, so that a large value is copied only a few times.
+      // The buffer is doubled, so that a large value is copied only a few times.
       if (2 * needed > this.#buffer.length) this.#buffer = Buffer.allocUnsafe(2 * needed)
       kept.copy(this.#buffer)
       this.#at -= this.#mark

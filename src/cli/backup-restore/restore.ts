@@ -1,9 +1,10 @@
 /**
- * Import: stores the entries of an export and overwrites existing keys. If the input is malformed,
- * the entries before the error are stored, and those after it are not.
+ * Restore (`jackdaw import`): stores the entries of an export and overwrites existing keys. If the
+ * input is malformed, the entries before the error are stored, and those after it are not.
  *
  * If the server refuses an entry, the import stores as much of it as it can, reports the loss, and
- * goes on. Only errors that no entry could pass end it, such as a wrong password.
+ * goes on. The import ends early only at an error that would affect every entry, such as a wrong
+ * password.
  */
 import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../../client/index.ts'
 import { MalformedError } from '../../lib/bytes.ts'
@@ -15,11 +16,16 @@ import type { OnLoss } from './losses.ts'
 import { typeNameOf } from './rdb-file.ts'
 import { withRetries } from './retries.ts'
 
-/** Updated during the import, and also valid after a failure. */
+/**
+ * The counts of an import. They are updated as it proceeds, so they are also valid after a failure.
+ */
 export interface ImportCounts {
   /** Number of stored entries. */
   imported: number
-  /** The part of them that was JSON and became a string, because the server has no JSON type. */
+  /**
+   * Number of stored entries that were JSON and became strings, because the server has no JSON
+   * type.
+   */
   asText: number
   /** Entries that were not stored because they had expired. */
   expired: number
@@ -28,13 +34,13 @@ export interface ImportCounts {
 export interface ImportTarget {
   readonly clientOf: (database: number) => JackdawClient
   readonly counts: ImportCounts
-  /** Since 1970. */
+  /** Returns the current time in ms since 1970. */
   readonly nowMs: () => number
   readonly onLoss: OnLoss
   readonly onBatch: () => void
 }
 
-/** What has become of an entry. */
+/** The result of storing one entry. `loss` describes what was left out. */
 interface Outcome {
   readonly isStored: boolean
   readonly asText?: boolean
@@ -74,7 +80,10 @@ function idOf({ database, key }: DumpEntry): string {
   return `${database} ${key.toString('latin1')}`
 }
 
-/** Throws the errors of `entries`, and those of the client that are not caused by one entry. */
+/**
+ * Stores all entries in batches. Throws if reading `entries` fails, or at a client error that is
+ * not specific to one entry.
+ */
 export async function importEntries(entries: AsyncIterable<DumpEntry>, target: ImportTarget): Promise<void> {
   let batch = new Batch()
   const store = async (): Promise<void> => {
@@ -97,7 +106,7 @@ export async function importEntries(entries: AsyncIterable<DumpEntry>, target: I
 
 async function importEntry(entry: DumpEntry, { clientOf, counts, nowMs, onLoss }: ImportTarget): Promise<void> {
   const { key, database, expiresAtMs, kind } = entry
-  // The server would delete a newer value of the key.
+  // Skip an expired entry: writing it would delete a newer value of the key at the server.
   if (expiresAtMs !== null && expiresAtMs <= nowMs()) {
     counts.expired++
     return
@@ -109,7 +118,10 @@ async function importEntry(entry: DumpEntry, { clientOf, counts, nowMs, onLoss }
   if (loss !== undefined) onLoss({ key, database, reason: loss })
 }
 
-/** Throws the error again unless other entries may still be stored. */
+/**
+ * Turns an error that concerns only one entry into a loss. Rethrows any other error, which ends the
+ * import.
+ */
 function refusal(error: unknown): Outcome {
   if (error instanceof MalformedError)
     return { isStored: false, loss: `not stored, because the value is damaged: ${error.message}` }
@@ -117,7 +129,8 @@ function refusal(error: unknown): Outcome {
     error instanceof ServerError &&
     (['ERR', 'OOM'].includes(error.replyCode) || (error.replyCode === 'NOPERM' && /\bkeys?\b/.test(error.message)))
   if (!isOfEntry && !(error instanceof ValueTooLargeError)) throw error
-  // Redis repeats the arguments of an unknown command.
+  // Redis echoes the arguments of an unknown command. They are cut off, because they contain the
+  // value.
   return { isStored: false, loss: `not stored: ${error.message.replace(/, with args.*/s, '')}` }
 }
 

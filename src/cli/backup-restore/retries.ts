@@ -1,11 +1,11 @@
-/** Retries for the steps of a transfer, which must outlast a failover. */
+/** Retries for the steps of a backup or a restore, which must outlast a failover. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { JackdawError, NoReplicasError, ServerError } from '../../client/index.ts'
 
-/** Before each retry. */
+/** The pause before each retry. */
 const PAUSES_MS = [0, 0, 500, 1000, 2000, 4000, 4000]
 
-/** A second execution of `step` must do no harm. */
+/** Runs `step`, and retries it after temporary errors. `step` must be idempotent. */
 export async function withRetries<Result>(step: () => Promise<Result>): Promise<Result> {
   for (const pauseMs of PAUSES_MS) {
     try {
@@ -18,7 +18,10 @@ export async function withRetries<Result>(step: () => Promise<Result>): Promise<
   return step()
 }
 
-/** After a crash, writes are not confirmed, and a primary or the replicas are missing. */
+/**
+ * True for the errors that a failover causes for a while: a missing primary or replica, or a write
+ * that was not confirmed or has an unknown outcome.
+ */
 function mayPass(error: unknown): boolean {
   if (error instanceof NoReplicasError || (error instanceof ServerError && error.transient)) return true
   return error instanceof JackdawError && error.touched !== 'no'
