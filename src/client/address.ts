@@ -5,10 +5,10 @@
 import { isIPv6 } from 'node:net'
 
 export interface Address {
-  /** Without brackets. */
+  /** The host name or IP address. An IPv6 address has no brackets here. */
   readonly host: string
   readonly port: number
-  /** The address for messages. */
+  /** The address as `host:port`, for error messages. */
   readonly text: string
 }
 

@@ -58,8 +58,8 @@ export interface SetOptions extends WriteOptions {
 
 export interface RepeatOptions extends CallOptions {
   /**
-   * A second execution has the same result, so the commands may be repeated when their outcome is
-   * unknown. Default false.
+   * Set this if a second execution has the same result, so that the commands may be repeated when
+   * their outcome is unknown. Default false.
    */
   readonly idempotent?: boolean | undefined
 }
@@ -74,12 +74,15 @@ export interface ClientCounters extends ConnectionCounters, LoadCounters {
   readonly nearHits: number
 }
 
-/** Concurrent calls for a list of keys. Their values must fit into the memory of both sides. */
+/**
+ * How many calls run concurrently for a list of keys. Their values must fit into the memory of
+ * client and server.
+ */
 const CALLS_AT_A_TIME = 64
 /** Size of the values that are stored concurrently. A single value may be larger. */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
-/** The error reply of an INVALIDATE that took effect. */
+/** Matches the error reply of an INVALIDATE that took effect, but did not reach all members. */
 const UNREACHED = /^ERR invalidated, but (.+) did not respond/
 const NO_KEY = -2
 const NO_EXPIRY = -1
@@ -160,7 +163,7 @@ export class JackdawClient {
   }
 
   /**
-   * Returns false if the condition was not met.
+   * Stores a value. Returns false if a condition such as `ifAbsent` was not met.
    *
    * @example
    * await cache.set('greeting', 'hello', { ttlMs: 60_000 })
@@ -221,8 +224,8 @@ export class JackdawClient {
   }
 
   /**
-   * Returns the number of deleted keys. A key may be missing in it if its deletion was repeated
-   * after a lost connection. `timeoutMs` applies to each key.
+   * Deletes keys and returns how many existed. A key may not be counted if its deletion was
+   * repeated after a lost connection. `timeoutMs` applies to each key.
    *
    * @example
    * await cache.set('user:7', 'Ada')
@@ -427,7 +430,7 @@ export class JackdawClient {
   }
 
   /**
-   * Returns false if the key does not exist.
+   * Sets the time to live of a key. Returns false if the key does not exist.
    *
    * @example
    * await cache.set('greeting', 'hello')
@@ -673,7 +676,8 @@ export class JackdawClient {
       await this.#sender.one(command, { effect: 'repeatable' }, options)
       return { unreached: [] }
     } catch (error) {
-      // After a retry, the last reply is the cause.
+      // If the command was retried, the server's last reply is the `cause` of an
+      // `OutcomeUnknownError`.
       const reply = error instanceof OutcomeUnknownError ? error.cause : error
       const names = reply instanceof ServerError ? UNREACHED.exec(reply.message)?.[1] : undefined
       if (names === undefined) throw error
@@ -690,12 +694,18 @@ export class JackdawClient {
   }
 }
 
-/** A hit would hide the mistake. */
+/**
+ * Checks `load` before the read, because `load` is not called on a hit, which would hide the
+ * mistake.
+ */
 function checkLoad(load: unknown): void {
   if (typeof load !== 'function') throw new TypeError('load must be a function that returns the value')
 }
 
-/** A string is iterable too, and each of its characters would be a key. */
+/**
+ * Rejects anything but an iterable object. A string is iterable too, but each of its characters
+ * would become a key.
+ */
 function checkList<T>(items: Iterable<T>): Iterable<T> {
   if (typeof items === 'object' && typeof items?.[Symbol.iterator] === 'function') return items
   throw new TypeError('the keys or pairs must be an array, a Map or another iterable')

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 
 export interface Timer {
-  /** May be called twice, and after the timer has fired. */
+  /** Cancels the timer. May be called twice, and after the timer has fired. */
   cancel(): void
 }
 
@@ -16,7 +16,7 @@ export interface Clock {
   after(ms: number, fn: () => void, holdsProcess?: boolean): Timer
 }
 
-/** Uniform in [0, 1). */
+/** Returns a uniformly distributed number in [0, 1). */
 export type Random = () => number
 
 /** The longest delay of a timer in Node. A longer one would fire immediately. */

@@ -19,40 +19,51 @@ import { arrayOf, bytesOf } from './reply-shape.ts'
 import { Request } from './request.ts'
 import { encodeCommands, type Reply, ReplyDecoder } from './resp.ts'
 
-/** The methods are called by the event loop, never within `send`. */
+/**
+ * Receives the events of a connection. The methods are called by the event loop, never within
+ * `send`.
+ */
 export interface ConnectionOwner {
-  /** All replies have arrived. The owner completes the request or retries it. */
-  answered(connection: Connection, request: Request): void
   /**
-   * Replies are missing, and nothing has arrived for `silentMs`. Called repeatedly until something
-   * arrives.
+   * Called when all replies to a request have arrived. The owner completes the request or retries
+   * it.
    */
+  answered(connection: Connection, request: Request): void
+  /** Called repeatedly while requests wait for replies and nothing has arrived for `silentMs`. */
   silent(connection: Connection, silentMs: number): void
-  /** For a connection with CLIENT TRACKING: these keys have changed, or any key (`null`). */
+  /**
+   * Called on a connection with CLIENT TRACKING when keys have changed. `null` means that any key
+   * may have changed.
+   */
   invalidated?(keys: readonly Buffer[] | null): void
-  /** The server is about to stop, so requests must use another connection. */
+  /** Called when the server is about to stop, so requests must use another connection. */
   leaving(connection: Connection): void
   /**
-   * The last call. `unanswered` has the requests in the order in which they were sent, without
-   * cancelled ones.
+   * Called once, when the connection has closed. `unanswered` has the requests in the order in
+   * which they were sent, without cancelled ones.
    */
   lost(connection: Connection, error: Error, unanswered: readonly Request[]): void
 }
 
-/** Requests a message from the server before it stops. */
+/** The command that asks the server to send `MOVING` before it stops. */
 const NOTIFY_STOP = ['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'moving-endpoint-type', 'none']
 /** The kernel sends a keep-alive probe after this time. Requests have their own time limits. */
 const KEEP_ALIVE_MS = 10_000
-/** Interval of the checks while replies are missing. */
+/** How often the connection checks for progress while requests wait for replies. */
 const WATCH_MS = 250
-/** After a single check without a reply, this process may have been busy itself. */
+/**
+ * A connection is silent after this many checks without input. One check is not enough, because
+ * this process may have been busy itself.
+ */
 const SILENT_CHECKS = 2
 
 export class Connection {
   readonly address: Address
   /** Identifies the server's process. Empty if the server has no run id. */
   runId = ''
-  /** The server's limit for the age of data in ms, for connections that set none. */
+  /**
+   * The server's option `maxStaleMs`, which applies to connections that set no limit of their own.
+   */
   defaultStaleMs = 0
   readonly #settings: Settings
   readonly #owner: ConnectionOwner
@@ -150,7 +161,10 @@ export class Connection {
     return request.promise
   }
 
-  /** A node of a cluster has only some keys. Valkey calls the field `server_mode`. */
+  /**
+   * Throws if the server is in cluster mode, because such a node serves only some keys. Valkey
+   * calls the field `server_mode`.
+   */
   #refuseCluster(server: Readonly<Record<string, string>>): void {
     if ((server['redis_mode'] ?? server['server_mode']) !== 'cluster') return
     const { text } = this.address
@@ -248,8 +262,9 @@ export class Connection {
   }
 
   /**
-   * Handles `MOVING`, a number, and the seconds until the server closes the connection. The client
-   * reconnects after half of this time, so that a Service no longer selects the stopping member.
+   * Handles the push messages `invalidate` and `MOVING`. `MOVING` has the seconds until the server
+   * closes the connection. The client reconnects after half of this time, when a Service no longer
+   * selects the stopping member.
    */
   #handlePush([kind, keys, seconds]: readonly Reply[]): void {
     if (String(kind) === 'MOVING') this.#settings.clock.after(Number(seconds) * 500, () => this.#owner.leaving(this))

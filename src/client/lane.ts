@@ -15,20 +15,26 @@ import type { Settings } from './options.ts'
 import type { Request } from './request.ts'
 import type { Member } from './slot-map.ts'
 
-/** Enough time for a Service to remove a crashed member. */
+/**
+ * How long a lane retries to connect before it counts as down. A Service removes a crashed member
+ * within this time.
+ */
 const PATIENCE_MS = 250
 const PAUSE_MS = 1000
 
 export class Lane {
-  /** The member whose keys use this lane. `null`: any keys. */
+  /** The member whose keys use this lane, or `null` for a lane that takes any key. */
   readonly member: Member | null
-  /** `null` while there is no connection. */
+  /** The current connection, or `null` while the lane has none. */
   connection: Connection | null = null
-  /** The lane was connected, and its member still serves its keys as far as the client knows. */
+  /**
+   * True if the lane has connected, and its member still serves its keys as far as the client
+   * knows.
+   */
   usable = false
   readonly #settings: Settings
   readonly #backoff: Backoff
-  /** Tries each address once. */
+  /** Opens a connection, and tries each address once for that. */
   readonly #connect: () => Promise<Connection>
   readonly #waiting: Request[] = []
   #connecting = false
@@ -52,8 +58,8 @@ export class Lane {
    */
   retire(): boolean {
     const { connection } = this
-    // `retire` closes a connection without requests synchronously. The router must not count it as
-    // lost.
+    // Clear the field first: `retire` closes an idle connection synchronously, and the router must
+    // not count that as a lost connection.
     this.connection = null
     connection?.retire()
     return !this.#connecting
@@ -67,7 +73,10 @@ export class Lane {
     if (!pausing) void this.connect()
   }
 
-  /** Never rejects. */
+  /**
+   * Connects, and then sends the waiting requests, or fails them if no address is reachable. Never
+   * rejects.
+   */
   async connect(): Promise<void> {
     if (this.#connecting) return
     this.#connecting = true
@@ -96,7 +105,10 @@ export class Lane {
     for (const request of this.#waiting.splice(0)) if (!request.settled) this.send(request)
   }
 
-  /** Until the current attempt ends. */
+  /**
+   * Marks the lane as down until the current attempt to connect ends. Fails all waiting requests
+   * except the one that started the attempt.
+   */
   #stayDown(error: Error): void {
     this.#outage = { error, untilMs: Number.POSITIVE_INFINITY }
     for (const request of this.#waiting.splice(1)) request.fail(error)

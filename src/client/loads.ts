@@ -2,8 +2,9 @@
  * Loads of `getOrSet`: concurrent callers for one key share one read and one load. A write of the
  * key ends the sharing, and the loaded value is not stored. See `JackdawClient.getOrSet`.
  *
- * With `leaseMs`, processes share the load too: only the one with the lease of the key loads. The
- * requests then wait for a silent member. Otherwise all processes would load during a failover.
+ * With `leaseMs`, processes share the load too: only the one with the lease of the key loads. In
+ * that case, requests wait for a member that does not reply. If they failed fast, all processes
+ * would load during a failover.
  */
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
@@ -24,8 +25,9 @@ export interface LoadOptions extends WriteOptions {
    */
   readonly refreshMs?: number | undefined
   /**
-   * Only one process loads the value, and has this much time, at most 300,000. A later value is not
-   * stored. Default: 10,000 for `getOrCompute`, otherwise 0, with which each process loads.
+   * Takes a lease of this many ms, at most 300,000, so that only one process loads the value. A
+   * value that is loaded after the lease has ended is not stored. Default: 10,000 for
+   * `getOrCompute`, otherwise 0, with which each process loads.
    */
   readonly leaseMs?: number | undefined
   /**
@@ -50,9 +52,12 @@ interface Load {
   readonly timeoutMs: number | undefined
 }
 
-/** The limit of the server. */
+/** The longest lease that the server grants. */
 const MAX_LEASE_MS = 300_000
-/** The pauses of a process that waits for a value. */
+/**
+ * A process that waits for another one's value polls with pauses that double from the first to the
+ * maximum.
+ */
 const FIRST_PAUSE_MS = 5
 const MAX_PAUSE_MS = 100
 const NULL = Buffer.from('null')
@@ -69,7 +74,7 @@ export class Loads {
   readonly #near: NearCache | null
   readonly #clock: Clock
   readonly #flights = new SingleFlight<Buffer>()
-  /** Loads in the background. */
+  /** The early loads that `refreshMs` starts in the background. */
   readonly #refreshes = new SingleFlight<void>()
   #failedLookUps = 0
   #unstored = 0
@@ -84,7 +89,10 @@ export class Loads {
     return { failedLookUps: this.#failedLookUps, unstored: this.#unstored }
   }
 
-  /** `name`: the command that stores the value. */
+  /**
+   * Returns the stored value, or computes and stores it. `name` is the command that stores the
+   * value.
+   */
   async getOrSet(
     key: Key,
     compute: () => Promise<Buffer>,
@@ -131,9 +139,10 @@ export class Loads {
         }
         return this.#fillOrWait({ ...load, compute: sealAndCompute }, written)
       }
-      // Other processes may have written the key during the load.
+      // Store with NX, because another process may write the key during the load.
       if (!found) return this.#fill(load, ['NX'], written)
-      // An error of the source has no effect before the value expires.
+      // Refresh in the background. An error of the load is ignored, because the stored value is
+      // still valid.
       if (found.ttlMs < refreshMs && !isMissing(found.value))
         this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), tags).catch(() => {})
       return found.value
@@ -141,7 +150,10 @@ export class Loads {
     return untilAborted(this.#flights.fly(id, fetch, tags), signal)
   }
 
-  /** Asks again after pauses, because BGETLEASE would delay all other calls on the connection. */
+  /**
+   * Gets the lease and loads the value, or waits for the process that has the lease. It polls,
+   * because the blocking BGETLEASE would delay all other calls on the shared connection.
+   */
   async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
     const clock = this.#clock
     const untilMs = clock.now() + load.waitMs
@@ -196,7 +208,10 @@ export class Loads {
     return this.#sender.one(command, { key, impatient: leaseMs === 0, effect: 'repeatable' }, { timeoutMs, signal })
   }
 
-  /** Only with `whole` are the time to live and the version certainly right. */
+  /**
+   * Reads the key. Without `whole`, a plain GET may be used, and the time to live and the version
+   * of the result are then placeholders.
+   */
   async #lookUp({ key, leaseMs, timeoutMs }: Load, whole: boolean): Promise<StoredEntry | null> {
     const read = (name: string) =>
       this.#sender.one([name, key], { key, impatient: leaseMs === 0, effect: 'read' }, { timeoutMs })
@@ -208,8 +223,9 @@ export class Loads {
   }
 
   /**
-   * Runs a write of `keys`, of those with some tags, or of all keys if `keys` is `null`. It ends
-   * current loads, because they may return the replaced value.
+   * Runs `write`, which changes `keys`, the keys with some tags, or any key (`null`). Before and
+   * after it, the loads in progress and the near cache entries of these keys are dropped, because
+   * they may have the replaced value.
    */
   async endedBy<T>(
     keys: readonly Key[] | { readonly tags: readonly Key[] } | null,
@@ -237,12 +253,18 @@ export class Loads {
   }
 }
 
-/** Returns `undefined` for errors of the cache. Throws errors of the caller. */
+/**
+ * Swallows an error of the cache and returns `undefined`. Rethrows any other error, such as an
+ * invalid argument.
+ */
 function noError(error: unknown): undefined {
   if (!(error instanceof JackdawError)) throw error
 }
 
-/** A slow failover is a reason to ask again. Other errors as for `noError`. */
+/**
+ * Returns `null` for a timeout, so that the caller asks again after a slow failover. Handles other
+ * errors like `noError`.
+ */
 function timeoutAsNull(error: unknown): null | undefined {
   return error instanceof TimeoutError ? null : noError(error)
 }

@@ -41,14 +41,16 @@ export class NearCache implements ConnectionOwner {
   readonly #settings: Settings
   readonly #prefixes: readonly string[]
   readonly #backoff: Backoff
-  /** By the key, the least recently used first. */
+  /** The cached values by key, ordered from the least to the most recently used. */
   readonly #kept = new Map<string, Kept>()
   readonly #reads = new SingleFlight<Read>()
   #bytes = 0
   #hits = 0
   #state: 'idle' | 'connecting' | 'tracking' | 'closed' = 'idle'
   #connection: Connection | null = null
-  /** All changes that the member knew at this time have arrived. */
+  /**
+   * When the last answered PING was sent. All changes that the member knew of by then have arrived.
+   */
   #confirmedMs = 0
   #timer: Timer | null = null
 
@@ -94,7 +96,9 @@ export class NearCache implements ConnectionOwner {
     return copyOf(read, startedMs)
   }
 
-  /** Must be called before and after a write of this client. `null`: of any key. */
+  /**
+   * Drops a key, or all keys for `null`. Must be called before and after each write of this client.
+   */
   drop(key: string | Uint8Array | null): void {
     if (key === null) {
       this.#reads.endAll()
@@ -155,7 +159,10 @@ export class NearCache implements ConnectionOwner {
     this.#kept.delete(id)
   }
 
-  /** Never rejects. */
+  /**
+   * Connects and turns tracking on, with retries until it works or the cache is closed. Never
+   * rejects.
+   */
   async #connect(): Promise<void> {
     const { addresses, clock, random } = this.#settings
     this.#state = 'connecting'
@@ -173,7 +180,8 @@ export class NearCache implements ConnectionOwner {
           ['HELLO', '3'],
           ['CLIENT', 'TRACKING', 'ON', 'BCAST', ...prefixes],
         ])
-        // Reads that began before may have missed a change.
+        // Drop everything, because reads that began before tracking was on may have missed a
+        // change.
         this.drop(null)
         this.#state = 'tracking'
         this.#confirm(connection)
@@ -214,7 +222,10 @@ export class NearCache implements ConnectionOwner {
   }
 }
 
-/** Callers may change what they receive. */
+/**
+ * Returns a copy of the entry with its remaining time to live, because callers may modify the
+ * buffer.
+ */
 function copyOf({ entry, expiresMs }: Read, nowMs: number): StoredEntry | null {
   return entry === null ? null : { ...entry, value: Buffer.from(entry.value), ttlMs: expiresMs - nowMs }
 }

@@ -9,7 +9,7 @@ export interface Credentials {
   readonly password: string
 }
 
-/** In the format of `tls.connect` of Node.js. */
+/** The TLS options, in the format of `tls.connect` of Node.js. */
 export interface TlsOptions {
   /** CA certificates in PEM. Default: those of Node.js. */
   readonly ca?: string | Buffer
@@ -65,8 +65,8 @@ export interface ClientOptions {
   /** Turns TLS on. */
   readonly tls?: TlsOptions
   /**
-   * Applies to all writes of this client. Use a second client for writes with another setting.
-   * Default: the option `ack` of the server.
+   * When the writes of this client are acknowledged. Use a second client for writes with another
+   * setting. Default: the option `ack` of the server.
    */
   readonly ack?: Acknowledgement
   /**
@@ -96,9 +96,9 @@ export interface ClientOptions {
    * of this node. Default false.
    */
   readonly clusterNode?: boolean
-  /** For tests. */
+  /** Only tests replace this source of time or randomness. */
   readonly clock?: Clock
-  /** For tests. */
+  /** Only tests replace this source of time or randomness. */
   readonly random?: Random
 }
 
@@ -106,9 +106,9 @@ export interface Settings
   extends Readonly<
     Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall' | 'ack' | 'maxStaleMs' | 'zone'>>
   > {
-  /** `null`: as the members say. */
+  /** `null` means that the option of the same name at the server applies. */
   readonly ack: Acknowledgement | null
-  /** `null`: as the members say. */
+  /** `null` means that the option of the same name at the server applies. */
   readonly maxStaleMs: number | null
   readonly zone: string | null
   readonly addresses: readonly Address[]

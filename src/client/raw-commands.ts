@@ -41,7 +41,10 @@ export function refuseUnshareable(command: readonly Argument[]): void {
   if (refused) throw new TypeError(`${name} is not supported: it changes the connection, which all calls share`)
 }
 
-/** `idempotent`: the caller allows a second execution. */
+/**
+ * Classifies commands for the router: whether they may be repeated, and their key if all have the
+ * same one. With `idempotent`, the caller allows a second execution.
+ */
 export function natureOf(commands: readonly (readonly Argument[])[], idempotent: boolean): Nature {
   const names = commands.map(([name]) => upper(name))
   const reads = names.every((name) => READS_ONE_KEY.has(name))

@@ -1,7 +1,7 @@
 /**
  * Replica choice: which member answers a read that accepts old data.
  *
- * The reads of a slot go in turn to the members that have a copy, or to those of them in the
+ * The reads of a slot go round-robin to the members that have a copy, or to those of them in the
  * client's zone. CLUSTER COPIES tells which ones these are.
  *
  * The client reads its own writes. A replica has every write that is older than the limit, so the
@@ -12,18 +12,21 @@ import { arrayOf, bytesOf } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
 import { type Member, type SlotMap, slotOf } from './slot-map.ts'
 
-/** Stands for the slot of a write without a single key. */
+/**
+ * The pseudo slot of a write whose key is unknown. Such a write sends the reads of all slots to
+ * their primaries.
+ */
 const ANY_SLOT = -1
 
 interface Holder {
   readonly member: Member
   readonly isInZone: boolean
-  /** A bit for each slot. */
+  /** A bit for each slot of which the member has a copy. */
   readonly slots: Buffer
 }
 
 interface Writes {
-  /** Writes without a result. */
+  /** The number of writes to the slot that are in flight. */
   open: number
   endedMs: number
 }
@@ -31,7 +34,7 @@ interface Writes {
 export class ReplicaChoice {
   readonly #settings: Pick<Settings, 'clock' | 'maxStaleMs' | 'zone'>
   readonly #writes = new Map<number, Writes>()
-  /** By slot, for the slots that were read since the last `use`. */
+  /** Caches the members that may serve each slot, until `use` receives a new list of copies. */
   readonly #candidates = new Map<number, readonly Member[]>()
   #holders: readonly Holder[] = []
   /** The highest default limit of any member, in ms. */
@@ -47,7 +50,7 @@ export class ReplicaChoice {
     return this.#settings.maxStaleMs ?? this.#defaultMs
   }
 
-  /** A member has this limit for clients that set none. */
+  /** Records a member's `maxStaleMs`, which applies if this client sets no limit. */
   noteDefault(maxStaleMs: number): void {
     this.#defaultMs = Math.max(this.#defaultMs, maxStaleMs)
   }
@@ -62,7 +65,7 @@ export class ReplicaChoice {
     })
   }
 
-  /** A write begins. Call the returned function when it has a result. */
+  /** Records that a write begins. Call the returned function when the write has ended. */
   writing(key: string | Uint8Array | undefined): () => void {
     const slot = key === undefined ? ANY_SLOT : slotOf(key)
     const writes = this.#writes.get(slot) ?? { open: 0, endedMs: 0 }
@@ -74,7 +77,10 @@ export class ReplicaChoice {
     }
   }
 
-  /** The member for the next read of the key. `undefined`: the read needs the primary. */
+  /**
+   * Returns the member for the next read of the key, or `undefined` if the read must go to the
+   * primary.
+   */
   memberFor(key: string | Uint8Array): Member | undefined {
     if (this.#holders.length === 0) return undefined
     const slot = slotOf(key)

@@ -25,7 +25,7 @@ export interface StoredEntry {
   readonly json: boolean
   /** Remaining time in milliseconds, or `Infinity` if the value does not expire. */
   readonly ttlMs: number
-  /** Changes with every write. For `ifVersion`. */
+  /** The version of the value, for the option `ifVersion`. It changes with every write. */
   readonly version: string
 }
 

@@ -14,8 +14,8 @@ import { AbortError, JackdawError, OutcomeUnknownError, ServerError, TimeoutErro
 import type { Payload, Reply } from './resp.ts'
 
 /**
- * `read`: changes nothing. `repeatable`: a second execution has the same result. `once`: it may
- * have another result.
+ * What a request does. A `read` changes nothing, a `repeatable` write is idempotent, and a second
+ * execution of a `once` write may have another result.
  */
 export type Effect = 'read' | 'repeatable' | 'once'
 
@@ -30,9 +30,9 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** The key of all commands, if they have the same one. */
   readonly key?: string | Uint8Array
-  /** Fails immediately instead of waiting for a member that does not reply. */
+  /** If true, the request fails immediately instead of waiting for a member that does not reply. */
   readonly impatient?: boolean
-  /** A request of the client itself, which does not keep the process running. */
+  /** True for an internal request of the client, which does not keep the process running. */
   readonly background?: boolean
 }
 
@@ -46,7 +46,7 @@ export class Request {
   failures = 0
   /** The error of the last attempt, for the message of a timeout. */
   lastError: Error | null = null
-  /** The member has replied that another one serves the key. */
+  /** True once a member has replied that another one serves the key. */
   redirected = false
   /** Called once when the promise is settled. */
   onSettled: (() => void) | null = null
@@ -56,11 +56,11 @@ export class Request {
   readonly #timer: Timer
   readonly #onAbort = (): void => this.fail(new AbortError(this.#signal?.reason, this.touched))
   #replies: Reply[] = []
-  /** The request was sent and waits for its reply. */
+  /** True while the request was sent and waits for its reply. */
   #sent = false
-  /** The operating system has accepted all bytes of this attempt. */
+  /** True once the operating system has accepted all bytes of this attempt. */
   #flushed = false
-  /** An earlier attempt may have been executed. */
+  /** True if an earlier attempt may have been executed. */
   #mayHaveRun = false
   #settled = false
   #resolve!: (replies: Reply[]) => void
@@ -117,7 +117,7 @@ export class Request {
     this.#flushed = true
   }
 
-  /** Returns true if this was the last reply. `replies` is then complete. */
+  /** Adds a reply. Returns true if it was the last one, so that `replies` is complete. */
   take(reply: Reply): boolean {
     this.#replies.push(reply)
     if (this.#replies.length < this.#expected) return false
@@ -125,13 +125,13 @@ export class Request {
     return true
   }
 
-  /** The connection was lost before the last reply. */
+  /** Records that the connection was lost before the last reply. */
   interrupted(): void {
     this.#sent = false
     this.#mayHaveRun ||= this.#flushed
   }
 
-  /** The reply says that the outcome of this attempt is unknown. */
+  /** Records a reply that says that the outcome of this attempt is unknown. */
   doubted(): void {
     this.#mayHaveRun = true
   }

@@ -21,7 +21,7 @@ export type Reply = string | number | bigint | Buffer | null | ServerError | Rep
 interface Frame {
   readonly length: number
   readonly items: Reply[]
-  /** A push message of RESP3. */
+  /** True if the array is a push message of RESP3. */
   readonly pushed: boolean
 }
 
@@ -103,7 +103,10 @@ export class ReplyDecoder {
   readonly #onPush: (items: readonly Reply[]) => void
   /** The start of an incomplete line. */
   #line: Buffer = EMPTY
-  /** The current string with its line end, or null. */
+  /**
+   * The buffer of the bulk string that is being received, including its line end. Null between
+   * strings.
+   */
   #bulk: Buffer | null = null
   #filled = 0
   /** Incomplete arrays, the innermost one last. */
@@ -124,8 +127,8 @@ export class ReplyDecoder {
   }
 
   /**
-   * Throws `ProtocolError`. The decoder must not be used afterwards. It keeps no reference to
-   * `chunk`, except for an incomplete line.
+   * Decodes the next bytes from the socket. After a `ProtocolError`, the decoder must not be used
+   * again. It keeps no reference to `chunk`, except for an incomplete line.
    */
   push(chunk: Buffer): void {
     let at = 0

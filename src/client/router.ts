@@ -46,10 +46,16 @@ export interface ConnectionCounters {
 
 const BACKOFF = { baseMs: 50, maxMs: 1000 }
 const MAX_RETRIES = 5
-/** Short scripts end before this time and need no slot map. */
+/**
+ * The slot map is first read this long after the client is created, so that short-lived programs
+ * never need it.
+ */
 const FIRST_MAP_MS = 1000
 const MAP_AGE_MS = 300_000
-/** No redirect tells the client of a new copy, so it asks more often if it reads from replicas. */
+/**
+ * A client that reads from replicas refreshes its slot map this often, because no redirect tells it
+ * of a new replica.
+ */
 const COPIES_AGE_MS = 30_000
 /** Minimum interval between two reads of the slot map while it may be wrong. */
 const MAP_PAUSE_MS = 500
@@ -64,10 +70,13 @@ export class Router implements ConnectionOwner {
   readonly #backoff: Backoff
   readonly #shared: Lane
   readonly #replicas: ReplicaChoice
-  /** By the member's run id, and by whether they wait for replicas or read from them. */
+  /**
+   * The lanes of members, by `runId`. Writes that wait for replicas, and reads from replicas, have
+   * separate lanes with a suffix.
+   */
   readonly #lanes = new Map<string, Lane>()
   readonly #connections = new Set<Connection>()
-  /** All calls without a result. */
+  /** All requests that are not settled yet. */
   readonly #calls = new Set<Request>()
   readonly #counters = { opened: 0, lost: 0, retries: 0 }
   #map: SlotMap | null = null
@@ -92,7 +101,7 @@ export class Router implements ConnectionOwner {
     return { connections: [...this.#connections].filter(({ greeted }) => greeted).length, ...this.#counters }
   }
 
-  /** The result is the promise of the request. */
+  /** Sends a request. The caller gets the result through `request.promise`. */
   submit(request: Request): void {
     const { maxPending } = this.#settings
     if (request.settled) return
@@ -152,7 +161,8 @@ export class Router implements ConnectionOwner {
     this.#doubtMap()
     this.#readMap()
     if (this.#map !== null && this.#answering() === undefined) this.#openSpareLane()
-    // A running member would have replied by now, at least with TRYAGAIN.
+    // Give up the connection after the request timeout: a running member would have replied by
+    // then, at least with TRYAGAIN.
     if (silentMs >= this.#settings.requestTimeoutMs) this.#laneWith(connection)?.retire()
   }
 
@@ -221,8 +231,8 @@ export class Router implements ConnectionOwner {
   }
 
   /**
-   * `patiently`: the server asked for a retry after a delay. Otherwise the first retry is
-   * immediate.
+   * Retries a request with backoff, up to `MAX_RETRIES` times. The first retry is immediate, unless
+   * `patiently` says that the server asked for a delay.
    */
   #retry(request: Request, error: Error, patiently: boolean): void {
     request.lastError = error
@@ -279,15 +289,16 @@ export class Router implements ConnectionOwner {
     this.#mapDueMs = Math.min(this.#mapDueMs, this.#mapReadMs + MAP_PAUSE_MS)
   }
 
-  /** A connection that may be asked for the slot map. */
+  /** Returns an open connection that is not silent, which can be asked for the slot map. */
   #answering(): Connection | undefined {
     const lanes = [this.#shared, ...this.#lanes.values()]
     return lanes.find(({ connection }) => connection?.silent === false)?.connection ?? undefined
   }
 
   /**
-   * Behind a Service, all connections can lead to one member. If it is silent, only a new one can
-   * learn of its death. The lane ends with the next slot map.
+   * Opens one more connection. Behind a Service, all connections can lead to the same member. If
+   * that member is silent, only a connection to another member can report its death. The spare lane
+   * is closed when the next slot map arrives.
    */
   #openSpareLane(): void {
     const lane = this.#lanes.get(SPARE) ?? new Lane(null, this.#settings, this.#backoff, () => this.#connect(null))
@@ -312,7 +323,8 @@ export class Router implements ConnectionOwner {
         this.#replicas.use(copies instanceof ServerError ? [] : copies, this.#map)
       })
       .catch((error: unknown) => {
-        // The server does not support the command, as with Redis.
+        // An error reply means that the server lacks the command, as Redis does. Only other errors
+        // are a reason to ask again soon.
         if (!(error instanceof ServerError)) this.#doubtMap()
       })
   }
@@ -328,7 +340,7 @@ export class Router implements ConnectionOwner {
       if ((member === undefined || !lane.usable || (quiet && detour)) && lane.retire()) this.#lanes.delete(id)
     }
     for (const connection of this.#connections) {
-      // A member that was replaced is not listed.
+      // A process that was replaced by a restart is missing from the map, and counts as dead too.
       const isDead = map !== null && connection.greeted && map.members.get(connection.runId)?.online !== true
       if (isDead && connection.silent) {
         connection.destroy(

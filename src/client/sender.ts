@@ -27,8 +27,8 @@ export interface TtlOptions extends CallOptions {
 
 export interface WriteOptions extends TtlOptions {
   /**
-   * For `invalidateTags`: up to 64 tags of 1 to 255 bytes. They replace those of the old value.
-   * Default: none.
+   * The tags of the value, for `invalidateTags`: up to 64 tags of 1 to 255 bytes. They replace
+   * those of the old value. Default: none.
    */
   readonly tags?: readonly (string | Uint8Array)[] | undefined
 }
@@ -40,7 +40,7 @@ export interface Nature {
   readonly effect: Effect
   /** The key of all commands, if they have the same one. */
   readonly key?: string | Uint8Array
-  /** See `Request`. */
+  /** If true, the request fails immediately instead of waiting for a member that does not reply. */
   readonly impatient?: boolean
 }
 

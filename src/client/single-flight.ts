@@ -48,7 +48,10 @@ export class SingleFlight<T> {
     return promise
   }
 
-  /** Must be called before and after a write of the key. */
+  /**
+   * Ends the sharing of the key's load, and aborts its signal. Must be called before and after a
+   * write of the key.
+   */
   end(key: string): void {
     this.#flights.get(key)?.written.abort()
     this.#flights.delete(key)

@@ -8,7 +8,7 @@ import { arrayOf, bytesOf } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
 
 export interface Member {
-  /** Changes with each start of the member. */
+  /** The `run_id` of the member's process, which changes with each start. */
   readonly runId: string
   /** The port for cluster clients, which redirects requests for keys of other members. */
   readonly address: Address
@@ -17,7 +17,7 @@ export interface Member {
 }
 
 export interface SlotMap {
-  /** By run id. */
+  /** The members by `runId`. */
   readonly members: ReadonlyMap<string, Member>
   ownerOf(key: string | Uint8Array): Member | undefined
 }
@@ -30,7 +30,7 @@ const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   return crc
 })
 
-/** Returns `null` if the cluster has fewer than two members. */
+/** Parses the reply of CLUSTER OWNERS. Returns `null` if the cluster has fewer than two members. */
 export function readSlotMap(reply: Reply | undefined): SlotMap | null {
   const [owners, described] = arrayOf(reply)
   const members = arrayOf(described).map((member): Member => {
@@ -41,7 +41,8 @@ export function readSlotMap(reply: Reply | undefined): SlotMap | null {
   const places = bytesOf(owners)
   return {
     members: new Map(members.map((member) => [member.runId, member])),
-    // The index is 0 for a slot without a primary.
+    // Each slot has one byte: the position of its primary in `members` plus 1, or 0 if it has no
+    // primary.
     ownerOf: (key) => members[(places[slotOf(key)] ?? 0) - 1],
   }
 }
