@@ -1,7 +1,7 @@
 /** Requests to the member that served the page. */
 
 export class ApiError extends Error {
-  /** 0 if there was no response. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number
 
   constructor(status: number, message: string) {
@@ -9,7 +9,7 @@ export class ApiError extends Error {
     this.status = status
   }
 
-  /** The login is missing, or lacks a permission. */
+  /** True if the login is missing, or lacks a permission. */
   get isRefused(): boolean {
     return this.status === 401 || this.status === 403
   }
@@ -17,7 +17,7 @@ export class ApiError extends Error {
 
 const TIMEOUT_MS = 10_000
 
-/** Rejects with `ApiError`. */
+/** Sends a request. Rejects with `ApiError` if there is no response or its status is an error. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
   let response: Response
   try {

@@ -10,13 +10,13 @@ import type { Line } from './history.ts'
 import { MEMBER_COLOURS } from './parts.tsx'
 
 export interface ChartLine {
-  /** At the end of the line. May be empty. */
+  /** The label that is drawn at the end of the line. May be empty. */
   readonly name: string
   readonly values: Line
   readonly dash?: readonly number[]
-  /** The line has the colour of this member. */
+  /** The number of the member whose colour the line has. */
   readonly member?: number
-  /** A limit instead of a measurement. */
+  /** True if the line shows a limit instead of a measurement. */
   readonly isLimit?: boolean
 }
 
@@ -28,13 +28,13 @@ export interface Scale {
 }
 
 export interface ChartProps {
-  /** What the chart shows, with its latest values. */
+  /** The text for screen readers: what the chart shows, with its latest values. */
   readonly label: string
   readonly times: readonly number[]
   readonly lines: readonly ChartLine[]
   readonly scale: Scale
   readonly format: (value: number) => string
-  /** Times of failures. */
+  /** The times of member failures in ms since 1970, which are drawn as vertical lines. */
   readonly marks: readonly number[]
   /** Index of the time to show, or `null`. */
   readonly cursor: number | null
@@ -55,7 +55,7 @@ export function Chart(props: ChartProps): JSX.Element {
   latest.current = props
   const shape = `${props.lines.map(({ name, member }) => `${name} ${member}`).join()} ${props.scale.isLogarithmic}`
 
-  // A new chart is needed only if its lines have changed.
+  // The uPlot instance is created again only when the set of lines or the kind of scale changes.
   useEffect(() => {
     const element = box.current as HTMLDivElement
     const made = new uPlot(optionsOf(element, latest), dataOf(latest.current), element)
@@ -118,7 +118,7 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
         gap: 6,
         grid: { stroke: () => colour('line'), width: 1 },
         splits: () => [...latest.current.scale.ticks],
-        // Logarithmic scales would drop some of them.
+        // Keep all ticks. On a logarithmic scale, uPlot's default filter would drop some of them.
         filter: (_plot, splits) => splits,
         values: (_plot, splits) => splits.map((value) => latest.current.format(value)),
       },

@@ -19,10 +19,12 @@ interface Measure {
   readonly format: (value: number) => string
   readonly axis?: (value: number) => string
   readonly lines: (history: History) => readonly ChartLine[]
-  /** The line of a member. */
+  /** Returns the line of one member, for the view by member. */
   readonly of: (history: History, name: string) => Line
   readonly scale: (lines: readonly Line[]) => Scale
-  /** The value next to the title, if it is not that of each line. */
+  /**
+   * Returns the sum that is shown next to the title. Without it, the value of each line is shown.
+   */
   readonly total?: (history: History) => Line
 }
 

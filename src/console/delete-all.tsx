@@ -6,7 +6,7 @@ import type { KeyList } from '../protocols/requests/key-facts.ts'
 import { type ApiError, getJson, request } from './api.ts'
 
 const PART = '1000'
-/** From this number on, the prefix must be typed. */
+/** If more keys than this would be deleted, the user must type the prefix to confirm. */
 const MANY = 1000
 const EXAMPLES = 5
 
@@ -21,7 +21,7 @@ interface DeleteAllProps {
 export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const [typed, setTyped] = useState('')
-  /** `null`: it has not begun. */
+  /** The number of keys deleted so far, or `null` while no deletion is running. */
   const [deleted, setDeleted] = useState<number | null>(null)
   const [error, setError] = useState('')
   const { keys, count, isComplete } = found

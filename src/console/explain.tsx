@@ -38,7 +38,7 @@ const ADVICE: Readonly<Record<MissReason, string>> = {
 
 interface Props {
   readonly database: number
-  /** The key. Empty if none was entered. */
+  /** The key to explain. Empty if the user has not entered one. */
   readonly name: string
   readonly numbers: MemberNumbers
 }

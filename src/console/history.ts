@@ -5,12 +5,17 @@
 import type { Sample } from '../observability/overview/history.ts'
 import type { Overview } from '../observability/overview/overview-types.ts'
 
-/** The latest step is not shown, because some members may not have sampled it yet. */
+/**
+ * The number of sampling steps in a chart. The latest step is not shown, because some members may
+ * not have sampled it yet.
+ */
 const SAMPLES = 180
-/** So many steps are requested again. */
+/**
+ * Each request asks for this many of the latest steps again, because they may have been incomplete.
+ */
 const OVERLAP = 2
 
-/** One value for each step. `null`: there is none, which is a gap in the line. */
+/** One value for each sampling step. `null` is a gap in the line. */
 export type Line = readonly (number | null)[]
 
 export class History {
@@ -46,19 +51,19 @@ export class History {
       if (!members.some((member) => member.name === name)) this.#members.delete(name)
   }
 
-  /** `figure` of one member. */
+  /** Returns the line of one figure for the member `name`. */
   of(name: string, figure: string): Line {
     const at = this.#figures.indexOf(figure) + 1
     const samples = this.#members.get(name)
     return this.#each((step) => samples?.get(step)?.[at] ?? null)
   }
 
-  /** `figure` of all members, added up. */
+  /** Returns the line of the sum of the figures over all members. */
   sum(...figures: readonly string[]): Line {
     return this.#merge(figures, (values) => values.reduce((sum, value) => sum + value, 0))
   }
 
-  /** The count behind the rate `figure`, of all members and steps. */
+  /** Returns how many events the rate `figure` stands for, summed over all members and steps. */
   total(figure: string): number {
     return (this.sum(figure).reduce<number>((sum, rate) => sum + (rate ?? 0), 0) * this.#stepMs) / 1000
   }
@@ -84,7 +89,7 @@ export class History {
   }
 }
 
-/** `part / whole` for each step. A gap where `whole` is 0. */
+/** Returns `part / whole` for each step, with a gap where `whole` is 0. */
 export function share(part: Line, whole: Line): Line {
   return part.map((value, i) => (value === null || !whole[i] ? null : value / whole[i]))
 }

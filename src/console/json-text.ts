@@ -1,12 +1,15 @@
 /**
- * JSON for display and editing. Numbers stay as they were written, and members in their order.
+ * JSON for display and editing. Numbers stay as they were written, and properties keep their order.
  * `JSON.parse` would round an ID such as 12345678901234567890. The input must be valid JSON.
  */
 
 const SCALAR = /"(?:[^"\\]|\\.)*"|[^\s,:[\]{}]+/g
 const TOKEN = /"(?:[^"\\]|\\.)*"|\[\s*\]|\{\s*\}|[,:[\]{}]|\s+/g
 
-/** Each scalar and each name in it is its source text, so names and strings have quotes. */
+/**
+ * Parsed JSON in which each scalar and each property name is its source text. Names and strings
+ * therefore include their quotes.
+ */
 export type SourceTree = string | readonly SourceTree[] | { readonly [name: string]: SourceTree }
 
 export function sourceTree(json: string): SourceTree {
@@ -14,7 +17,8 @@ export function sourceTree(json: string): SourceTree {
 }
 
 /**
- * The complete members in the beginning of an array or object, as JSON. `null` if there is none.
+ * Takes the truncated beginning of a JSON array or object, and returns its complete items as valid
+ * JSON. Returns `null` if there is none.
  */
 export function firstItems(start: string): string | null {
   let depth = 0
@@ -27,7 +31,7 @@ export function firstItems(start: string): string | null {
   return end === 0 ? null : start.slice(0, end) + (start.trimStart().startsWith('[') ? ']' : '}')
 }
 
-/** Changes only white space. */
+/** Returns the JSON with line breaks and indentation. Only white space changes. */
 export function indented(json: string): string {
   let depth = 0
   const lineBreak = (by: number): string => {

@@ -8,13 +8,16 @@ import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
-/** An edit must send the tags again, and `Cache-Tag` cannot carry every tag. */
+/**
+ * The tags that the header `Cache-Tag` can carry. An edit must send the tags again, so a value with
+ * other tags cannot be edited.
+ */
 const PLAIN_TAG = /^[!-+\--~]+$/
 
 interface Loaded {
   readonly name: string
   readonly facts: KeyExplanation
-  /** When the facts arrived, in ms of the browser. */
+  /** When `facts` arrived, by the browser's `Date.now()`. */
   readonly heardMs: number
   readonly value: ShownValue | null
 }
@@ -189,7 +192,8 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
       </div>
     )
   }
-  // A text area would replace each carriage return.
+  // A string with a carriage return is not editable, because a text area would replace that
+  // character.
   const isEditable =
     value?.isComplete === true &&
     value.text !== null &&
@@ -258,7 +262,10 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   )
 }
 
-/** A warning if no client has asked for the removal. */
+/**
+ * Returns the icon for a missing key: a warning if the cache has removed the key without any client
+ * asking for it.
+ */
 export function absenceIcon({ reason }: Absence): IconName {
   return reason === 'evicted' || reason === 'lost' || reason === 'conflict' ? 'warn' : 'gone'
 }

@@ -16,7 +16,9 @@ const PAUSE_MS = 150
 
 type Match = 'prefix' | 'suffix'
 
-/** The list with the search that it answers. The field can have a newer one. */
+/**
+ * A list of keys with the search that produced it. The input field may already have a newer search.
+ */
 interface Found extends KeyList {
   readonly text: string
   readonly match: Match
@@ -33,7 +35,7 @@ const NOTHING: Found = {
   databases: [],
 }
 
-/** `argument` is the text to search for at first. */
+/** The view Keys. `argument` is the initial search text. */
 export function KeysView({
   database,
   argument,
@@ -64,7 +66,7 @@ export function KeysView({
       })
       try {
         const part = await getJson<KeyList>(`/console/keys?${parameters}`)
-        // Responses can overtake each other.
+        // Ignore the response to an outdated search, because responses can arrive out of order.
         if (number !== search.current) return
         const before = earlier?.keys ?? []
         setFound({
@@ -112,7 +114,10 @@ export function KeysView({
     event.preventDefault()
     step(event.key === 'ArrowDown' ? 1 : -1)
   }
-  /** The selected key may be one of those that are gone. */
+  /**
+   * Clears the selection after a deletion, because the selected key may be gone, and searches
+   * again.
+   */
   const deleted = (): void => {
     setIsOpen(false)
     setSelected(null)

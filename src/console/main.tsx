@@ -19,13 +19,16 @@ import { nextTheme, useTheme } from './theme.ts'
 import { TopView } from './top.tsx'
 
 const INTERVAL_MS = 1000
-/** The verdict is withdrawn after this time. A member waits for the others for up to 2 s. */
+/**
+ * If the overview takes longer than this, the page stops showing the cluster's health. The member
+ * itself waits for the others for up to 2 s.
+ */
 const TIMEOUT_MS = 4000
 
 const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explain' } as const
 type View = keyof typeof VIEWS
 
-/** Reads the result of `viewLink`. */
+/** Parses the fragment of the page's URL, which `viewLink` has built. */
 function addressed(): { readonly view: View; readonly database: number; readonly argument: string } {
   const [, name = '', digits = '0', rest = ''] = /^#(\w*)(?::(\d+))?\/?(.*)/s.exec(location.hash) ?? []
   return {
@@ -35,7 +38,10 @@ function addressed(): { readonly view: View; readonly database: number; readonly
   }
 }
 
-/** An address that was typed by hand can contain a `%` that encodes nothing. */
+/**
+ * Decodes a part of the URL, or returns it unchanged if it has a stray `%`, as a URL that was typed
+ * by hand can.
+ */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text)
@@ -160,7 +166,7 @@ interface ProblemProps {
   readonly heardMs: number
 }
 
-/** Why there are no new figures, and what can be done. */
+/** Tells the user why the overview cannot be loaded, and what to do. */
 function Problem({ error, overview, heardMs }: ProblemProps): JSX.Element {
   const { isRefused } = error
   return (

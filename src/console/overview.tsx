@@ -17,7 +17,7 @@ import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
 
 const LEVEL_CLASSES = { ok: '', warn: 'warned', bad: 'failed' } as const
-/** One mark of the slot map. */
+/** How many slots one mark of the slot map stands for. */
 const SLOTS_PER_MARK = 64
 const FULL_SHARE = 0.95
 

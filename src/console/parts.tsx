@@ -2,7 +2,10 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { countOf } from '../lib/words.ts'
 
-/** As in `model/stored-key.ts`, which needs Node.js. */
+/**
+ * The number of databases. It is repeated from `model/stored-key.ts`, because that file needs
+ * Node.js.
+ */
 export const DATABASES = 16
 
 export const PROTOCOL_NAMES: Readonly<Record<string, string>> = {
@@ -14,7 +17,7 @@ export const PROTOCOL_NAMES: Readonly<Record<string, string>> = {
 
 export type IconName = 'ok' | 'warn' | 'bad' | 'gone'
 
-/** Each has its own shape, because colours alone are not enough. */
+/** Each icon has its own shape, because not every user can tell the colours apart. */
 const ICONS: Readonly<Record<IconName, JSX.Element>> = {
   ok: (
     <>
@@ -69,7 +72,10 @@ export class MemberNumbers {
   }
 }
 
-/** Further members use the colours again. Their numbers still differ. */
+/**
+ * The number of colours for members. With more members, colours repeat, but the numbers still
+ * differ.
+ */
 export const MEMBER_COLOURS = 6
 
 export function MemberTag({ number }: { readonly number: number }): JSX.Element {
@@ -110,7 +116,7 @@ export function Panel({ title, note, control, children, class: name = '' }: Pane
   )
 }
 
-/** `share` is 0 to 1. */
+/** A horizontal bar that is filled to `share`, from 0 to 1. */
 export function Bar({ share, class: name = '' }: { readonly share: number; readonly class?: string }): JSX.Element {
   return (
     <span class={`bar ${name}`}>

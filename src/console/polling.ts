@@ -3,16 +3,17 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { ApiError } from './api.ts'
 
 interface Polled<Value> {
-  /** The last response. It stays after an error. */
+  /** The last successful response, which is kept after an error. */
   readonly value: Value | null
   readonly error: ApiError | null
-  /** When the last response arrived, in ms of the browser. */
+  /** When the last response arrived, by the browser's `Date.now()`. */
   readonly heardMs: number
 }
 
 /**
- * Uses the `load` of the first call. One request runs at a time. A refused request is not repeated,
- * because each attempt would ask for the password again and add a line to the audit log.
+ * Calls `load` every `intervalMs`, one request at a time. Only the `load` of the first render is
+ * used. A refused request is not repeated, because each attempt would ask for the password again
+ * and add a line to the audit log.
  */
 export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number): Polled<Value> {
   const [state, setState] = useState<Polled<Value>>({ value: null, error: null, heardMs: Date.now() })

@@ -5,7 +5,10 @@ import { Bar } from './parts.tsx'
 
 export interface Column<Row> {
   readonly title: string
-  /** `num` aligns right, `cut` takes the remaining width, and `small` is hidden on phones. */
+  /**
+   * The CSS classes of the cells: `num` aligns right, `cut` takes the remaining width, and `small`
+   * is hidden on phones.
+   */
   readonly class?: string
   readonly cell: (row: Row) => ComponentChildren
 }
@@ -45,7 +48,10 @@ export function Table<Row>({ rows, columns, empty }: TableProps<Row>): JSX.Eleme
   )
 }
 
-/** The bar is relative to the largest row, and the number is the share of `total`. */
+/**
+ * Returns a column with a bar and a percentage. The bar is relative to the largest row, and the
+ * number is the share of `total`.
+ */
 export function shareColumn<Row>(
   title: string,
   rows: readonly Row[],

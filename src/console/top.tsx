@@ -264,7 +264,10 @@ function memberColumn(numbers: MemberNumbers): Column<{ readonly member: string 
   return { title: 'Member', class: 'small', cell: ({ member }) => <MemberName name={member} numbers={numbers} /> }
 }
 
-/** The other views need the whole name as text. */
+/**
+ * Shows a key or prefix as a link to another view. A name that is truncated or not UTF-8 gets no
+ * link, because the other views need the exact name.
+ */
 function NameLink({ view, name, database }: Named & { readonly view: string }): JSX.Element {
   return (
     <>

@@ -12,7 +12,7 @@ import { firstItems, type SourceTree, sourceTree } from './json-text.ts'
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
 const ROW_BYTES = 16
-/** Members of an object or array that are shown at once. */
+/** How many items of an object or array are shown at first. */
 const PART = 100
 /** A tree is opened only as far as this number of rows allows. */
 const OPEN_ROWS = 1000
@@ -30,7 +30,7 @@ export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
 export interface ShownValue {
   readonly kind: 'json' | 'text' | 'bytes'
   readonly isComplete: boolean
-  /** `null` if the value is not UTF-8. */
+  /** The value as text, or `null` if it is not UTF-8. */
   readonly text: string | null
   readonly start: Uint8Array
   /** The version of the value, as an entity tag. */
@@ -65,7 +65,10 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   }
 }
 
-/** `null` if the bytes are not UTF-8. The last character may be incomplete in a part. */
+/**
+ * Decodes UTF-8, or returns `null` for other bytes. Unless `isComplete`, the last character may be
+ * cut off.
+ */
 function decode(part: Uint8Array, isComplete: boolean): string | null {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(part, { stream: !isComplete })
@@ -82,7 +85,8 @@ interface ValueProps {
 
 export function ValueView({ value, database, name }: ValueProps): JSX.Element {
   const { kind, isComplete, text, start } = value
-  // The page is rendered every second. The same element is not compared again.
+  // The page is rendered every second. The tree is memoized, so that Preact does not compare it
+  // again each time.
   const tree = useMemo(() => kind === 'json' && <Tree key={text} value={sourceTree(text ?? 'null')} />, [kind, text])
   return (
     <>
@@ -114,7 +118,7 @@ interface TreeProps {
 function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
   const items = typeof value === 'string' ? [] : Object.entries(value)
   const first = Math.min(items.length, PART)
-  // Members of a closed value are not rendered.
+  // The items of a collapsed object or array are not rendered until it is opened.
   const [shown, setShown] = useState(first <= rows ? PART : 0)
   const label = name === undefined ? null : <span class="k">{name}: </span>
   if (typeof value === 'string') {
