@@ -28,8 +28,7 @@ export async function measurePersistence(
   const perSecond = (sample: Sample): number => sample.perSecond
   return {
     title: 'Data on disk: SET, pipeline 16',
-    text:
-      'Requests per second in memory and with data on disk, synced once a second, the ratio of both, and CPU time in µs per request.',
+    text: 'Requests per second in memory and with data on disk, synced once a second, the ratio of both, and CPU time in µs per request.',
     head: ['', 'in memory', 'on disk', 'ratio', 'CPU in memory', 'CPU on disk'],
     rows: pairs.map(([memory, disk]) => [
       memory.name,

@@ -38,12 +38,7 @@ export function measurePlacement({ quick, rounds }: Plan): Section {
       }
     }
     const ratios = spreadOf(own.map((perSecond, i) => perSecond / (others[i] as number)))
-    return [
-      String(count),
-      `${(median(own) / 1e6).toFixed(1)} M`,
-      thousands(median(others)),
-      ratioText(ratios),
-    ]
+    return [String(count), `${(median(own) / 1e6).toFixed(1)} M`, thousands(median(others)), ratioText(ratios)]
   })
   return {
     title: 'Placement: look-ups',

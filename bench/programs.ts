@@ -23,8 +23,7 @@ const RUNS = {
       command: 'store.ts --entries 10000000 --rounds 1',
       quick: '--entries 200000',
       core: SERVER_CORE,
-      text:
-        'the file explains each row.',
+      text: 'the file explains each row.',
     },
   ],
   disk: [
@@ -33,8 +32,7 @@ const RUNS = {
       command: 'disk.ts --entries 10000000',
       quick: '--entries 200000',
       core: SERVER_CORE,
-      text:
-        'the file explains each row.',
+      text: 'the file explains each row.',
     },
   ],
   collections: [
@@ -69,8 +67,7 @@ const RUNS = {
       title: 'Invalidation in a cluster',
       command: 'invalidation-cluster.ts',
       quick: '--entries 100000',
-      text:
-        'three members have ten million keys, and one million are invalidated. The pause is the longest PING.',
+      text: 'three members have ten million keys, and one million are invalidated. The pause is the longest PING.',
     },
     {
       title: 'Invalidation by prefix in one store',

@@ -31,10 +31,10 @@ export async function measureFailover(quick: boolean): Promise<Figure[]> {
         `time from SIGKILL of one of ${HOSTS} members to the first accepted write, longest of ${SLOTS} slots, ${times} times`,
         killed,
       ),
-      figure(
-        `the same for an unresponsive member: SIGSTOP ${half} times, network cut ${half} times`,
-        [...stopped, ...cut],
-      ),
+      figure(`the same for an unresponsive member: SIGSTOP ${half} times, network cut ${half} times`, [
+        ...stopped,
+        ...cut,
+      ]),
       figure('only SIGSTOP', stopped),
       figure('only network cut', cut),
     ]

@@ -36,7 +36,6 @@ export async function measureReplicationLag(quick: boolean): Promise<Figure[]> {
       ])
       const rate = (load.answered - answeredBefore) / ((performance.now() - startedMs) / 1_000)
       const [replica, local] = [probes.slice(0, HOSTS).flat(), probes.slice(HOSTS).flat()]
-      const p99 = quantile(replica, 0.99)
       const spread = (times: readonly number[]): string =>
         `p50 ${milliseconds(quantile(times, 0.5))}, p99 ${milliseconds(quantile(times, 0.99))}`
       return [

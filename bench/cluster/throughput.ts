@@ -115,17 +115,10 @@ export async function measureReplicationCost(quick: boolean): Promise<Figure[]> 
     }
   }
   const what = 'SET with one replica compared with none; primary alone on its core'
-  return LOADS.map((load, i) =>
-    compared(what, load, measured.with[i] ?? [], measured.without[i] ?? []),
-  )
+  return LOADS.map((load, i) => compared(what, load, measured.with[i] ?? [], measured.without[i] ?? []))
 }
 
-function compared(
-  what: string,
-  { depth }: Load,
-  subject: readonly Measured[],
-  other: readonly Measured[],
-): Figure {
+function compared(what: string, { depth }: Load, subject: readonly Measured[], other: readonly Measured[]): Figure {
   const ratio: Spread = spreadOf(
     subject.map(({ perSecond }, round) => perSecond / (other[round] as Measured).perSecond),
   )
