@@ -15,6 +15,6 @@ export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/
  * of them support it (docs/decisions/0025-feature-level.md). A new record type, key layout or
  * placement gets the next level.
  *
- * 0: everything in the first release. Every member starts at this level.
+ * 0: everything in version 0.2.0. Every member starts at this level.
  */
 export const FEATURE_LEVEL = 0
