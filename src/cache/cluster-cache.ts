@@ -272,7 +272,7 @@ export class ClusterCache {
       this.#counters.localTotal++
       const rest = this.#runUnit(this.#operations, request)
       if (rest instanceof Promise) {
-        this.#functions.finishLater(rest, slotOf(keys[0] as Buffer), ack, changes, this.#confirmMs, done)
+        this.#atomicRequests.finishLater(rest, slotOf(keys[0] as Buffer), ack, changes, this.#confirmMs, done)
         return
       }
       const finished = this.#disk.changes > changes ? this.#disk.join(this.#confirmMs, done) : done

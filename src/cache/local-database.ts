@@ -6,7 +6,6 @@
 import { Entry } from '../model/entry.ts'
 import { UNSHARDED_SLOT } from '../model/slot.ts'
 import { clientKey } from '../model/stored-key.ts'
-import { INDEX_STEPS } from '../store/index.ts'
 import type { LocalKeys } from './cache.ts'
 import type { Context } from './context.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'

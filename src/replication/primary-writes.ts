@@ -5,7 +5,7 @@
  */
 
 import type { Delta } from '../model/delta.ts'
-import { type Entry, INVALIDATED } from '../model/entry.ts'
+import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { EventCode } from '../model/key-event.ts'
@@ -86,7 +86,7 @@ export class PrimaryWrites {
    */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
-    if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
+    if (!entry.tombstone && this.#changes.isObserved && !entry.isTagInvalidated)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     this.#replicas.writeDrop(entry, slot)
   }

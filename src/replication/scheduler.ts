@@ -66,7 +66,7 @@ export class Scheduler {
 
   /** Switches to fast ticks, because a slot, a copy or a member has changed. */
   noteChange(): void {
-    this.#changedMs = this.#context.clock.turn()
+    this.#changedMs = this.#context.clock.cachedNow()
     this.#wake()
   }
 

@@ -2,13 +2,13 @@
  * ExclusiveRun: the time of an atomic script that may take long, because it goes through all keys
  * of a database that is not sharded. Other requests for these keys wait until it ends.
  *
- * The first slice has `MAX_RUN_MS`, like any atomic script. After that, the script pauses
+ * The first slice has `MAX_BLOCKING_MS`, like any atomic script. After that, the script pauses
  * regularly, so that its member stays in contact with the others and serves other slots. It has
  * `MAX_EXCLUSIVE_MS`, and more time for as long as it makes its database smaller.
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
-import { EXCLUSIVE_SLICE_MS, MAX_EXCLUSIVE_MS, MAX_RUN_MS, PROGRESS_KEYS, PROGRESS_MS } from './options.ts'
+import { EXCLUSIVE_SLICE_MS, MAX_BLOCKING_MS, MAX_EXCLUSIVE_MS, PROGRESS_KEYS, PROGRESS_MS } from './options.ts'
 
 /** A database that only the script can use. */
 export interface ExclusiveDatabase {
@@ -36,7 +36,7 @@ export class ExclusiveRun {
     this.#clock = clock
     this.#database = database
     this.#deadlineMs = clock.now() + MAX_EXCLUSIVE_MS
-    this.#sliceEndMs = clock.now() + MAX_RUN_MS
+    this.#sliceEndMs = clock.now() + MAX_BLOCKING_MS
     this.#keys = database.size()
   }
 

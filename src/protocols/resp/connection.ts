@@ -23,8 +23,6 @@ import type { ErrorCounter, ReplySink, ReplyWriter } from '../commands/reply-wri
 import type { ChannelKind, Receiver } from '../commands/session/pubsub.ts'
 import { Session, type SessionControl } from '../commands/session/session.ts'
 import { unsubscribeAll } from '../commands/table/server/pubsub.ts'
-import { Dispatcher, type DispatcherContext } from '../commands/execute/dispatcher.ts'
-import { type RespServerState, Session, type SessionControl } from '../commands/session/session.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'

@@ -24,7 +24,7 @@ class StoppedClock extends SystemClock {
     return 0
   }
 
-  override turn(): number {
+  override cachedNow(): number {
     return 0
   }
 
