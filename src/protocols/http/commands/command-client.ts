@@ -138,6 +138,9 @@ export class CommandClient implements Output {
       get inTransaction() {
         return client.#dispatcher.inTransaction
       },
+      get ended() {
+        return client.#state === 'closed'
+      },
     }
   }
 

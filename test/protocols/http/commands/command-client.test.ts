@@ -6,6 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode } from '../../../../src/cache/operation.ts'
 import { type Clock, SystemClock } from '../../../../src/lib/clock.ts'
+import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
+import { COMMANDS } from '../../../../src/protocols/resp/index.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { SimulatedResp } from '../../../support/simulated-resp.ts'
@@ -101,6 +103,17 @@ test('commands that need a connection say so', () =>
       assert.ok((await member.post('/', command)).startsWith(error), command.join(' '))
     }
     assert.is(await member.post('/', ['XREAD', 'STREAMS', 'k', 0]), '200 {"result":null}')
+  }))
+
+test('every command of the table gets a response', () =>
+  Member.during({}, async (member) => {
+    await member.post('/', ['SET', 'k', 'v'])
+    assert.is(await member.post('/', ['KEYS', '*']), '200 {"result":["k"]}')
+    for (const { name, arity } of new CommandTable(COMMANDS).all) {
+      const words = name.split('|')
+      const command = [...words, ...new Array(Math.abs(arity) - words.length).fill('1')]
+      assert.match(await member.post('/', command), /^(200|400) {/, name)
+    }
   }))
 
 test('database, ack and max-stale apply to their request only', async () => {

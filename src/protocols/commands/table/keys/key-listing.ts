@@ -112,7 +112,6 @@ export function listKeys(
   done: Done<KeyList>,
 ): void {
   const { clock } = session
-  const { sessions } = session.server
   const keys = new KeyList(options.query.values)
   const scan = scanWithRoom(cache, options.query, session.control.room, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
@@ -124,7 +123,7 @@ export function listKeys(
   }
 
   function next(): void {
-    if (!sessions.has(session.id)) {
+    if (session.control.ended) {
       scan.close()
       return
     }
