@@ -15,7 +15,7 @@ import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
 /** What a request contains. */
 export type RequestKind = 'command' | 'pipeline' | 'transaction'
 
-/** A part of a streamed response ends with the value that reaches this size. */
+/** A part of a streamed response ends with the value or piece that reaches this size. */
 const PART_BYTES = SMALL_RESULT_BYTES
 const SLAB_BYTES = 1024
 /** An idle connection keeps no larger buffer. */

@@ -2,12 +2,14 @@
  * Reply encoder: turns the RESP2 replies of one request into the JSON of the Upstash REST API.
  *
  * A reply becomes `{"result":...}` or `{"error":"..."}`. Commands, scripts and other members all
- * produce RESP, so this is the only code that knows both formats. It can stop between two values,
- * so that a long response never exists as a whole in JSON, which can be six times as large.
+ * produce RESP, so this is the only code that knows both formats. It can stop between two values
+ * and within a long string, so that a long response never exists as a whole in JSON, which can be
+ * six times as large.
  */
+import { isUtf8 } from 'node:buffer'
 import type { ByteWriter } from '../../../lib/bytes.ts'
 import { CLOSE_BRACE, CLOSE_BRACKET, COMMA, OPEN_BRACKET, QUOTE } from '../../requests/json-scanner.ts'
-import { appendBytes } from '../json/json-text.ts'
+import { appendBytes, appendEscaped, BASE64_CLOSE, BASE64_OPEN } from '../json/json-text.ts'
 
 const CR = 0x0d
 const ZERO = 0x30
@@ -17,9 +19,23 @@ const COLON = 0x3a
 const DOLLAR = 0x24
 const STAR = 0x2a
 
+/**
+ * A longer string is encoded in pieces of this size, and a longer error is cut. It is a multiple of
+ * 3, so that only the last piece has padding in base64.
+ */
+const PIECE_BYTES = 48 * 1024
+
 const RESULT = Buffer.from('{"result":')
 const NULL = Buffer.from('null')
 const OK = Buffer.from('OK')
+
+/** A string that is being encoded in pieces. */
+interface LongString {
+  /** The end of the string in the replies. */
+  readonly end: number
+  /** `marked`: `{"$base64":"..."}`, for bytes that are not UTF-8. */
+  readonly form: 'text' | 'base64' | 'marked'
+}
 
 export class ReplyEncoder {
   #isList = false
@@ -27,6 +43,7 @@ export class ReplyEncoder {
   #hasBegun = false
   /** For each open array, the outermost first: the number of its missing elements. */
   readonly #missing: number[] = []
+  #longString: LongString | null = null
 
   /** `isList`: the response is an array of replies. `isBase64`: strings are encoded in base64. */
   open(isList: boolean, isBase64: boolean): void {
@@ -41,6 +58,10 @@ export class ReplyEncoder {
    */
   encode(replies: Buffer, at: number, end: number, out: ByteWriter, enoughBytes: number): number {
     while (at < end && out.length < enoughBytes) {
+      if (this.#longString !== null) {
+        at = this.#encodePiece(replies, at, this.#longString, out)
+        continue
+      }
       if (this.#missing.length === 0) {
         if (this.#isList) out.u8(this.#hasBegun ? COMMA : OPEN_BRACKET)
         this.#hasBegun = true
@@ -58,51 +79,68 @@ export class ReplyEncoder {
     out.u8(CLOSE_BRACKET)
   }
 
-  /** Encodes one value or the header of an array, and returns its end. */
+  /** Encodes one value, or begins an array or a long string. Returns where to continue. */
   #encodeValue(replies: Buffer, at: number, out: ByteWriter): number {
     const type = replies[at]
     const isNested = this.#missing.length > 0
     const start = at + 1
     let lineEnd = start
     while (lineEnd < replies.length && replies[lineEnd] !== CR) lineEnd++
-    let end = lineEnd + 2
+    const end = lineEnd + 2
     if (type === DASH) {
-      out.raw(Buffer.from(JSON.stringify({ error: replies.toString('utf8', start, lineEnd) })))
+      const error = replies.toString('utf8', start, Math.min(lineEnd, start + PIECE_BYTES))
+      out.raw(Buffer.from(JSON.stringify({ error })))
       if (!isNested) return end
     } else if (type === COLON) {
       out.raw(replies, start, lineEnd)
     } else if (type === PLUS) {
       // Clients do not decode the result "OK", but some decode every string in an array.
       if (!isNested && OK.compare(replies, start, lineEnd) === 0) out.u8(QUOTE).raw(OK).u8(QUOTE)
-      else this.#encodeString(replies, start, lineEnd, out)
+      else return this.#encodeString(replies, start, lineEnd, out)
     } else if (type !== DOLLAR && type !== STAR) {
       throw new Error(`a RESP2 reply begins with the byte ${type}`)
     } else if (replies[start] === DASH) {
       out.raw(NULL)
     } else {
       const length = numberAt(replies, start, lineEnd)
-      if (type === DOLLAR) {
-        this.#encodeString(replies, end, end + length, out)
-        end += length + 2
-      } else if (length > 0) {
+      if (type === DOLLAR) return this.#encodeString(replies, end, end + length, out)
+      if (length > 0) {
         this.#missing.push(length)
         out.u8(OPEN_BRACKET)
         return end
-      } else out.u8(OPEN_BRACKET).u8(CLOSE_BRACKET)
+      }
+      out.u8(OPEN_BRACKET).u8(CLOSE_BRACKET)
     }
     this.#endValue(out)
     return end
   }
 
-  #encodeString(bytes: Buffer, start: number, end: number, out: ByteWriter): void {
-    if (!this.#isBase64) {
-      appendBytes(out, bytes, start, end)
-      return
+  /** Encodes a short string, or begins a long one. Returns where to continue. */
+  #encodeString(replies: Buffer, start: number, end: number, out: ByteWriter): number {
+    if (end - start > PIECE_BYTES) {
+      const form = this.#isBase64 ? 'base64' : isUtf8(replies.subarray(start, end)) ? 'text' : 'marked'
+      this.#longString = { end, form }
+      if (form === 'marked') out.raw(BASE64_OPEN)
+      else out.u8(QUOTE)
+      return start
     }
-    const text = bytes.toString('base64', start, end)
-    const at = out.u8(QUOTE).claim(text.length)
-    out.buffer.write(text, at, 'latin1')
-    out.u8(QUOTE)
+    if (this.#isBase64) appendBase64(out.u8(QUOTE), replies, start, end).u8(QUOTE)
+    else appendBytes(out, replies, start, end)
+    this.#endValue(out)
+    return end + 2
+  }
+
+  /** Encodes the next piece of a long string. Returns where to continue. */
+  #encodePiece(replies: Buffer, at: number, { end, form }: LongString, out: ByteWriter): number {
+    const pieceEnd = Math.min(end, at + PIECE_BYTES)
+    if (form === 'text') appendEscaped(out, replies, at, pieceEnd)
+    else appendBase64(out, replies, at, pieceEnd)
+    if (pieceEnd < end) return pieceEnd
+    this.#longString = null
+    if (form === 'marked') out.raw(BASE64_CLOSE)
+    else out.u8(QUOTE)
+    this.#endValue(out)
+    return end + 2
   }
 
   /** Closes the arrays that the last value has completed, and the reply after the outermost one. */
@@ -123,6 +161,13 @@ export class ReplyEncoder {
 /** Whether the reply at the start of `replies` is an error. */
 export function isErrorReply(replies: Buffer): boolean {
   return replies[0] === DASH
+}
+
+function appendBase64(out: ByteWriter, bytes: Buffer, start: number, end: number): ByteWriter {
+  const text = bytes.toString('base64', start, end)
+  const at = out.claim(text.length)
+  out.buffer.write(text, at, 'latin1')
+  return out
 }
 
 function numberAt(bytes: Buffer, start: number, end: number): number {

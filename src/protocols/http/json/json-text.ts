@@ -11,8 +11,8 @@ import { type Entry, ValueKind } from '../../../model/entry.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
-const BASE64_OPEN = Buffer.from('{"$base64":"')
-const BASE64_CLOSE = Buffer.from('"}')
+export const BASE64_OPEN = Buffer.from('{"$base64":"')
+export const BASE64_CLOSE = Buffer.from('"}')
 
 /** The JSON escape sequence for each byte value, or `undefined` if the byte needs none. */
 const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
@@ -80,7 +80,12 @@ function needsEscape(byte: number): boolean {
 
 /** Appends valid UTF-8 as a JSON string. */
 export function appendString(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
+  appendEscaped(out.u8(QUOTE), bytes, start, end)
   out.u8(QUOTE)
+}
+
+/** Appends a part of a JSON string, without quotes. The part may end within a character. */
+export function appendEscaped(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
   let copied = start
   for (let at = start; at < end; at++) {
     const byte = bytes[at] as number
@@ -90,7 +95,6 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
     copied = at + 1
   }
   if (end > copied) out.raw(bytes, copied, end)
-  out.u8(QUOTE)
 }
 
 /** Appends the value of an entry to `out` as JSON. */

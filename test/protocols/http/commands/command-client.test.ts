@@ -2,6 +2,7 @@
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode } from '../../../../src/cache/operation.ts'
@@ -191,6 +192,37 @@ test('a pipeline stops while its client does not read, and ends when the client 
     assert.ok(executed() < 100)
   })
 })
+
+test('a long string is encoded only as far as its client reads', () => {
+  const memory = clientMemory()
+  return Member.during({ clientMemory: memory }, async (member) => {
+    // A zero byte takes six bytes in JSON.
+    const body = JSON.stringify(['EVAL', "return string.rep('\\0', ARGV[1])", 0, 4 * MIB])
+    const socket = connect(member.httpPort, '127.0.0.1').pause()
+    socket.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
+    await until(() => member.http.outputBytes > 0)
+    const unsentBytes = member.http.outputBytes
+    socket.destroy()
+    assert.ok(unsentBytes < MIB, `${unsentBytes} bytes`)
+    await until(() => memory.usedBytes === 0 && memory.rooms.reservedBytes === 0)
+  })
+})
+
+test('long strings arrive unchanged in every form, and a long error is cut', () =>
+  Member.during({}, async (member) => {
+    const commands = [49_151, 49_152, 49_153, 98_304, 200_000].flatMap((length) =>
+      ['"a"', '"\\0"', '"€"', '"\\255"'].map((unit) => [
+        'EVAL',
+        `local s = string.rep(${unit}, ${length}) return {s, {ok = s}, 1}`,
+        '0',
+      ]),
+    )
+    const wanted = await member.overResp(commands)
+    for (const isBase64 of [false, true])
+      assert.ok(isDeepStrictEqual(await member.overHttp('/pipeline', commands, undefined, isBase64), wanted))
+    const response = await member.post('/', ['EVAL', "return {err = string.rep('E', 100000)}", 0])
+    assert.ok(response === `400 {"error":"${'E'.repeat(49_152)}"}`)
+  }))
 
 const WORKERS = 6
 const ITEMS = 60
