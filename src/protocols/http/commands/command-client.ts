@@ -239,11 +239,17 @@ export class CommandClient implements Output {
     else if (this.#state !== 'closed') this.#state = 'idle'
   }
 
-  /** The body counts already, so queued commands count only as far as they are larger. */
+  /**
+   * The body counts already, so queued commands count only as far as they are larger. Replies that
+   * are too short to be sent yet count as input. As output, they would make the client look as if
+   * it did not read, and the connection could be closed for that.
+   */
   #reportMemory(): void {
     const connection = this.#connection
-    connection.heldInputBytes = Math.max(0, this.#dispatcher.heldBytes - this.source.bodyBytes)
-    connection.heldOutputBytes = this.#response.bytes
+    const { bytes, isFull } = this.#response
+    const queuedBytes = Math.max(0, this.#dispatcher.heldBytes - this.source.bodyBytes)
+    connection.heldInputBytes = queuedBytes + (isFull ? 0 : bytes)
+    connection.heldOutputBytes = isFull ? bytes : 0
     connection.reportMemory()
   }
 

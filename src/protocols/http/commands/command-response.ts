@@ -2,7 +2,7 @@
  * Command response: collects the replies of one request in RESP, and sends them as JSON.
  *
  * A short response is sent as a whole. A long one is streamed in parts, and the next part is
- * encoded when the socket has accepted the previous one. Replies that wait here count as output of
+ * encoded when the socket has accepted the previous one. Replies that wait here count as memory of
  * the connection, so the budget of all clients covers them as it covers a RESP socket.
  */
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'

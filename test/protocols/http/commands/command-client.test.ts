@@ -10,6 +10,7 @@ import { type Clock, SystemClock } from '../../../../src/lib/clock.ts'
 import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/index.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
+import { FakeClock } from '../../../support/fake-clock.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { SimulatedResp } from '../../../support/simulated-resp.ts'
 import { until } from '../../../support/until.ts'
@@ -223,6 +224,23 @@ test('long strings arrive unchanged in every form, and a long error is cut', () 
     const response = await member.post('/', ['EVAL', "return {err = string.rep('E', 100000)}", 0])
     assert.ok(response === `400 {"error":"${'E'.repeat(49_152)}"}`)
   }))
+
+test('a pipeline that waits for memory is not closed with the clients that do not read', () => {
+  const clock = new FakeClock()
+  const memory = clientMemory({ totalBytes: MIB }, Object.assign(new SystemClock(), { after: clock.after.bind(clock) }))
+  return Member.during({ clientMemory: memory }, async (member) => {
+    await member.post('/', ['SET', 'k', 'v'.repeat(500_000)])
+    const other = memory.open({ description: 'resp other:1', evict: () => {}, measureOutput: () => 0 })
+    const room = other.newRoom()
+    assert.ok(room.take(900_000))
+    const response = member.post('/pipeline', list('INCR n', 'GET k'))
+    await until(() => memory.rooms.length === 1)
+    other.newRoom().wait(500_000, () => {})
+    clock.advance(10_000)
+    other.close()
+    assert.match(await response, /^200 \[{"result":1},{"result":"v+"}\]$/)
+  })
+})
 
 const WORKERS = 6
 const ITEMS = 60
