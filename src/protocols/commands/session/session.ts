@@ -274,6 +274,8 @@ export class Session implements Requester, ErrorCounter {
   lastCommand = ''
   /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
   answering: { readonly name: string } | null = null
+  /** True if a script has returned the last error reply, so its code may mean anything. */
+  lastErrorIsOfScript = false
   commands = 0
   watches: Watch[] = []
   /** The keys of a WATCH in progress whose versions were not requested yet. */
@@ -359,6 +361,7 @@ export class Session implements Requester, ErrorCounter {
   }
 
   countError(text: string, isOfScript: boolean): void {
+    this.lastErrorIsOfScript = isOfScript
     this.server.errorStats.count(text, this.answering?.name)
     this.reportRefusal(this.answering, text, isOfScript ? 'script' : 'command')
   }

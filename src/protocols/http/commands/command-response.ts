@@ -8,8 +8,10 @@
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../commands/reply-writer.ts'
+import type { Session } from '../../commands/session/session.ts'
 import type { Exchange, ResponseStream } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
+import { failureStatusOf } from './failure-status.ts'
 import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
 
 /** What a request contains. */
@@ -29,6 +31,7 @@ export class CommandResponse implements ReplySink {
   readonly errors: ErrorCounter
   readonly writer = new ReplyWriter(this, SLAB_BYTES)
   readonly #exchange: Exchange
+  readonly #session: Session
   readonly #proceed: () => void
   readonly #encoder = new ReplyEncoder()
   #replies = new ByteWriter()
@@ -41,9 +44,10 @@ export class CommandResponse implements ReplySink {
   #isSending = false
 
   /** `proceed` is called when `send` can continue. */
-  constructor(exchange: Exchange, errors: ErrorCounter, proceed: () => void) {
+  constructor(exchange: Exchange, session: Session, proceed: () => void) {
     this.#exchange = exchange
-    this.errors = errors
+    this.#session = session
+    this.errors = session
     this.#proceed = proceed
   }
 
@@ -105,7 +109,9 @@ export class CommandResponse implements ReplySink {
     this.#encoder.open(this.#kind !== 'command' && !hasFailed, this.#isBase64)
     // The elements of the reply to EXEC are the replies of the response.
     if (this.#kind === 'transaction' && !hasFailed) this.#sentTo = buffer.indexOf(LF) + 1
-    return hasFailed ? 400 : 200
+    if (!hasFailed) return 200
+    // A script may have written before its error, so a proxy must not repeat the request.
+    return this.#session.lastErrorIsOfScript ? 400 : failureStatusOf(buffer)
   }
 
   #write(status: number, isLast: boolean): void {

@@ -73,7 +73,7 @@ export function commandRoutes({ commands }: RouteParts): Route[] {
       summary: 'Executes a Redis command',
       description: 'Commands that need a connection, such as `SUBSCRIBE`, `WATCH` and `BLPOP`, get an error.',
       body: bodyOf('The command and its arguments.', COMMAND, ['HSET', 'user:1', 'name', 'Ada']),
-      responses: [responseOf('The result.', REPLY, { result: 1 }), failureOf('The command has failed.')],
+      responses: [responseOf('The result.', REPLY, { result: 1 }), ...failuresOf('The command has failed.')],
       handle: handlerOf('command'),
     },
     {
@@ -93,7 +93,7 @@ export function commandRoutes({ commands }: RouteParts): Route[] {
       summary: 'Executes Redis commands as a transaction',
       description: 'The commands are executed as between `MULTI` and `EXEC`.',
       body: COMMANDS_BODY,
-      responses: [REPLIES, failureOf('A command could not be queued, or `EXEC` has failed.')],
+      responses: [REPLIES, ...failuresOf('A command could not be queued, or `EXEC` has failed.')],
       handle: handlerOf('transaction'),
     },
   ]
@@ -107,6 +107,15 @@ function responseOf(description: string, schema: Schema, example: unknown): Rout
   return { status: 200, description, contents: [{ type: JSON_FORM, schema, example }] }
 }
 
-function failureOf(description: string): RouteResponse {
-  return { ...responseOf(description, REPLY, { error: 'ERR syntax error' }), status: 400 }
+function failuresOf(description: string): RouteResponse[] {
+  const failure = (status: number, meaning: string, error: string): RouteResponse => ({
+    ...responseOf(meaning, REPLY, { error }),
+    status,
+  })
+  return [
+    failure(400, description, 'ERR syntax error'),
+    failure(503, 'The cluster cannot execute the request now. It can be repeated.', 'TRYAGAIN ...'),
+    failure(504, 'The request may have been executed.', 'OUTCOMEUNKNOWN ...'),
+    failure(507, 'The store is full.', 'OOM ...'),
+  ]
 }

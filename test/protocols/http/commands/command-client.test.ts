@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode } from '../../../../src/cache/operation.ts'
 import { type Clock, SystemClock } from '../../../../src/lib/clock.ts'
+import { CacheError, type ErrorCode } from '../../../../src/model/errors.ts'
 import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/index.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
@@ -156,6 +157,33 @@ test('scripts, statistics, the slow log, the refusal log and traces include thes
     assert.is(member.http.stats().requestsTotal['/pipeline']['2xx'], 1)
     assert.match(JSON.stringify(requests.refusals.totals), /http.*lpop.*http.*watch/)
   }))
+
+test('a fault of the server has a 5xx status, and 503 only if the request can be repeated', () => {
+  let code: ErrorCode = 'TRY_AGAIN'
+  const failing = withMethod(localCache().cache, 'execute', (_, done) => done(new CacheError(code, 'failed'), null))
+  const cache = withMethod(failing, 'transact', (_, __, done) => done(new CacheError(code, 'failed')))
+  const statuses = {
+    TRY_AGAIN: 503,
+    PARTITIONED: 503,
+    NO_REPLICAS: 503,
+    OUTCOME_UNKNOWN: 504,
+    NOT_CONFIRMED: 504,
+    WRONG_TYPE: 400,
+  }
+  return Member.during({ cache }, async (member) => {
+    const statusOf = async (path: string, body: unknown): Promise<number> =>
+      Number.parseInt(await member.post(path, body), 10)
+    for (const [name, status] of Object.entries(statuses)) {
+      code = name as ErrorCode
+      assert.is(await statusOf('/', ['EVAL', "return {err = 'TRYAGAIN later'}", 0]), 400)
+      assert.is(await statusOf('/', ['INCR', 'n']), status, name)
+      assert.is(await statusOf('/multi-exec', list('INCR n')), status, name)
+      assert.is(await statusOf('/pipeline', list('INCR n')), 200, name)
+    }
+    code = 'OUT_OF_MEMORY'
+    assert.is(await statusOf('/', ['INCR', 'n']), 507)
+  })
+})
 
 test('a command waits for the end of CLIENT PAUSE', () =>
   Member.during({}, async (member) => {

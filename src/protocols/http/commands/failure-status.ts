@@ -1,0 +1,20 @@
+/**
+ * Failure status: the HTTP status of a failed command or transaction.
+ *
+ * A fault of the server has a 5xx status, so that alerts and proxies see it. Some proxies repeat
+ * any request after a 503, so a command that may have been executed gets 504.
+ */
+import { ERRORS } from '../../../model/errors.ts'
+
+/** The start of each error reply that reports a fault of the server, and its status. */
+const SERVER_FAULTS: readonly (readonly [start: string, status: number])[] = [
+  ['-ERR internal error', ERRORS.INTERNAL.http],
+  ...Object.values(ERRORS)
+    .filter(({ http, resp }) => http >= 500 && resp !== 'ERR')
+    .map(({ http, resp, touched }) => [`-${resp} `, touched === 'no' ? http : 504] as const),
+]
+
+/** `reply` begins with an error in RESP that no script has returned. */
+export function failureStatusOf(reply: Buffer): number {
+  return SERVER_FAULTS.find(([start]) => reply.toString('latin1', 0, start.length) === start)?.[1] ?? 400
+}
