@@ -10,6 +10,9 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 /** Limit for the arguments of one command. */
 export const MAX_ARGUMENTS = 1024 * 1024
 
+/** The position of the payload in RESTORE, the only argument that may be longer than a value. */
+export const PAYLOAD_AT = 3
+
 const INITIAL_CAPACITY = 8
 /** If a command has grown `#bounds` beyond this many arguments, the next command shrinks it. */
 const KEPT_CAPACITY = 1024

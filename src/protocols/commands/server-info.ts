@@ -3,7 +3,7 @@
  * of the other parts of the member.
  */
 import type { KeyWaiters } from '../requests/key-waiters.ts'
-import type { RespStats } from '../resp/resp-stats.ts'
+import type { RespStats } from './resp-stats.ts'
 import type { CommandErrors, ErrorStats } from './session/error-stats.ts'
 import { mergeSections } from './session/info.ts'
 import type { KeyTracking } from './session/key-tracking.ts'

@@ -29,6 +29,7 @@ import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request
 import type { Room } from '../connections/room-queue.ts'
 import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
+import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
 
@@ -44,6 +45,8 @@ export interface RespCounters {
 }
 
 export interface ConnectionContext extends CommandContext {
+  /** All connections share this batch, because it is filled and executed within one call. */
+  readonly batch: ParsedBatch
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
   readonly counters: RespCounters
@@ -617,7 +620,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * batch or has to wait.
    */
   #executeBatch(): boolean {
-    const end = this.#dispatcher.executeBatch(this.source)
+    const dispatcher = this.#dispatcher
+    if (!dispatcher.takesBatches) return false
+    const { batch } = this.#context
+    batch.read(this.source, dispatcher.limitedUser)
+    const end = dispatcher.executeBatch(batch)
     if (end >= 0) this.source.passed(end)
     return end >= 0
   }

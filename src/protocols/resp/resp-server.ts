@@ -27,13 +27,13 @@ import type { CommandContext } from '../commands/command-context.ts'
 import { type ClientLimits, configParameters } from '../commands/config-parameters.ts'
 import { AtomicCommands } from '../commands/execute/atomic-commands.ts'
 import { NOWHERE } from '../commands/execute/buffered-reply.ts'
-import { CommandBatch } from '../commands/execute/command-batch.ts'
 import { CommandStats, type ObserveRespCommand } from '../commands/execute/command-stats.ts'
 import { InFlightRequestPool } from '../commands/execute/in-flight-request.ts'
 import { KeyBatch } from '../commands/execute/key-batch.ts'
 import { serveParts } from '../commands/execute/member-commands.ts'
 import { ClusterRedirects } from '../commands/execute/redirects.ts'
 import { ReplyWriter } from '../commands/reply-writer.ts'
+import type { RespStats } from '../commands/resp-stats.ts'
 import { ScriptCache } from '../commands/scripts/script-cache.ts'
 import { ScriptRunner } from '../commands/scripts/script-runner.ts'
 import { scriptSession } from '../commands/scripts/script-session.ts'
@@ -59,8 +59,8 @@ import { stopListening } from '../connections/stop-listening.ts'
 import { KeyWaiters } from '../requests/key-waiters.ts'
 import { LeaseReads } from '../requests/lease-reads.ts'
 import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
+import { ParsedBatch } from './parsed-batch.ts'
 import { ReplyBufferPool } from './reply-buffer-pool.ts'
-import type { RespStats } from './resp-stats.ts'
 
 export interface RespServerOptions {
   readonly access: AccessControl
@@ -374,7 +374,7 @@ export class RespServer {
       server: this.#buildState(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#options.clock),
-      batch: new CommandBatch(table, cache.limits),
+      batch: new ParsedBatch(table, cache.limits),
       keyBatch: new KeyBatch(),
       counters: this.#counters,
       parserLimits: {

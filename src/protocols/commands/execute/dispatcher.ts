@@ -18,7 +18,6 @@ import { isSharded } from '../../../model/slot.ts'
 import { storedKey } from '../../../model/stored-key.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
-import type { Parser } from '../../resp/wire/parser.ts'
 import { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -48,9 +47,7 @@ import { type Queued, TransactionExecutor } from './transaction.ts'
 
 export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
-  /** All connections share this batch, because it is filled and executed within one call. */
-  readonly batch: CommandBatch
-  /** The batch for MGET and MSET. All connections share it, as they do `batch`. */
+  /** The batch for MGET and MSET. All clients share it, because it is used within one call. */
   readonly keyBatch: KeyBatch
   /**
    * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
@@ -237,7 +234,7 @@ export class Dispatcher {
    * Whether commands can be executed in batches now: no other command is in progress, and no
    * setting of the client affects them.
    */
-  get #takesBatches(): boolean {
+  get takesBatches(): boolean {
     const { server, database, noTouch, ack, writtenSlots, tracking } = this.#session
     return (
       this.#unrestricted &&
@@ -253,16 +250,18 @@ export class Dispatcher {
     )
   }
 
+  /** The user whose permissions each command of a batch needs. `null`: all are allowed. */
+  get limitedUser(): User | null {
+    return this.#limitedUser
+  }
+
   /**
-   * Executes a batch of commands from the start of the input. Leading commands on keys of this
-   * member are executed together, and the rest are started in the pipeline. Returns the input
-   * offset after the last started command, or -1 if the caller must parse the next command on its
-   * own.
+   * Executes a batch of commands that `limitedUser` may execute. `takesBatches` must be true.
+   * Leading commands on keys of this member are executed together, and the rest are started in the
+   * pipeline. Returns the input offset after the last started command, or -1 if the caller must
+   * parse the next command on its own.
    */
-  executeBatch(source: Parser): number {
-    if (!this.#takesBatches) return -1
-    const { batch } = this.#context
-    batch.read(source, this.#limitedUser)
+  executeBatch(batch: CommandBatch): number {
     if (batch.count === 0) return -1
     const executed = this.#pipeline.idle ? this.#executeLocally(batch) : 0
     const begun = this.#redirects === null ? this.#startBatch(batch, executed) : executed
@@ -499,7 +498,7 @@ export class Dispatcher {
       const { maxManyBytes, maxTransactionBytes } = this.#context
       if (action.atomic) checkKeyCount(command, args, Math.min(maxManyBytes, maxTransactionBytes))
       if (isLong(command, args)) this.#long(command, action, args, silent)
-      else if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
+      else if (action.plain !== undefined && this.takesBatches) this.#manyInBatches(action, action.plain, args)
       else this.#manyAndReply(action, command.writes, args, silent, 0)
     } else if (action.kind === 'atomic') {
       checkArgumentCount(args)

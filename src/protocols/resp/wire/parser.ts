@@ -18,7 +18,7 @@
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
-import { Arguments, argumentTooLong, MAX_ARGUMENTS } from '../../commands/arguments.ts'
+import { Arguments, argumentTooLong, MAX_ARGUMENTS, PAYLOAD_AT } from '../../commands/arguments.ts'
 import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
 
@@ -45,9 +45,6 @@ export const CROSS_PROTOCOL = 3
 const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
 /** Limit for an inline command. */
 const MAX_LINE_BYTES = 64 * 1024
-
-/** The position of the payload in RESTORE. */
-export const PAYLOAD_AT = 3
 
 const LF = 0x0a
 const CR = 0x0d

@@ -1,8 +1,7 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import { MalformedError } from '../../../../lib/bytes.ts'
-import { PAYLOAD_AT } from '../../../resp/wire/parser.ts'
-import type { Arguments } from '../../arguments.ts'
+import { type Arguments, PAYLOAD_AT } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'

@@ -1,5 +1,5 @@
 /**
- * Statistics of the RESP server. Fields that end in `Total` count since the start.
+ * Statistics of the RESP server, for INFO and metrics. Fields that end in `Total` count since the start.
  */
 export interface RespStats {
   readonly connections: number

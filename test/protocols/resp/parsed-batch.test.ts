@@ -1,9 +1,9 @@
 /** Command batches: pipelined commands have the same replies as commands that are sent alone. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SeededRandom } from '../../../../src/lib/random.ts'
-import { accessWith } from '../../../support/access.ts'
-import { bulks, serversOf, startServer } from '../../resp/harness.ts'
+import { SeededRandom } from '../../../src/lib/random.ts'
+import { accessWith } from '../../support/access.ts'
+import { bulks, serversOf, startServer } from './harness.ts'
 
 const test = suite('protocols/commands/execute command batch')
 const start = serversOf(test)
