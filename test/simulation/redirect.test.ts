@@ -4,15 +4,18 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { type AccessControl, parseUsers } from '../../src/access/index.ts'
 import { CacheError } from '../../src/model/errors.ts'
-import { accessWith } from '../support/access.ts'
+import { accessWith, INDEX } from '../support/access.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
 const test = suite('simulation: REDIRECT across members')
 
 const [HERE, THERE] = ['jackdaw-0', 'jackdaw-1']
 const ALL = '__redis__:invalidate $-1'
+const DEFAULT = 'user default on nopass ~* &* +@all'
 
+let access: AccessControl
 let scene: SimulatedResp
 let socket: Socket
 /** What the receiver has got, with spaces for line ends. */
@@ -21,7 +24,7 @@ let id = ''
 let reader: Say
 
 test.before.each(async () => {
-  const access = accessWith('user default on nopass ~* &* +@all\nuser other on nopass ~* &* +@all')
+  access = accessWith(`${DEFAULT}\nuser other on nopass ~* &* +@all`)
   scene = new SimulatedResp({ nodes: 3, seed: 1 }, { access })
   await scene.advance(10_000)
   socket = connect(await scene.portOf(THERE), '127.0.0.1').on('error', () => {})
@@ -65,8 +68,27 @@ test('the receiver must exist and have the same user', async () => {
   assert.match(await reader(`CLIENT TRACKING ON REDIRECT ${id}`), /^-NOPERM/)
   await reader('SET a 1')
   await scene.advance(1000)
-  assert.is(heard, '')
+  assert.is(heard, `*3 $7 message $20 ${ALL} `)
   assert.match(await reader('CLIENT TRACKINGINFO'), 'broken_redirect')
+})
+
+test('a receiver that has logged in as another user drops all values, and gets no name of a key', async () => {
+  socket.write('RESET\r\nAUTH other x\r\nSUBSCRIBE __redis__:invalidate\r\n')
+  await scene.during(once(socket, 'data'))
+  await scene.advance(300)
+  heard = ''
+  await reader('SET a 1')
+  await scene.advance(1000)
+  assert.is(heard, `*3 $7 message $20 ${ALL} `)
+})
+
+test('the connection of a receiver is closed when its user is removed', async () => {
+  socket.write('RESET\r\nAUTH other x\r\nSUBSCRIBE __redis__:invalidate\r\n')
+  await scene.during(once(socket, 'data'))
+  await reader('AUTH other x')
+  assert.is(await reader(`CLIENT TRACKING ON REDIRECT ${id}`), '+OK')
+  access.replace(parseUsers(DEFAULT, INDEX))
+  await scene.during(once(socket, 'close'))
 })
 
 test('the receiver drops all values when the tracked connection closes', async () => {

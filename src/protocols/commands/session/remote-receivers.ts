@@ -61,8 +61,8 @@ const FIND: MemberCall<number, Whereabouts | null> = {
 }
 
 /**
- * The call that sends a report. The response lists the receivers that have disconnected or refused
- * an invalidation.
+ * The call that sends a report. The response lists the receivers that have disconnected or have
+ * another user.
  */
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.Invalidations,

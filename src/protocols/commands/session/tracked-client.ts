@@ -158,9 +158,18 @@ export function userOf({ user }: TrackedSession): string {
   return user?.name ?? ''
 }
 
-/** Sends an invalidation. Returns false if the receiver has gone, or has another user. */
-export function deliver(receiver: TrackedSession | undefined, user: string, keys: readonly string[] | null): boolean {
-  if (receiver === undefined || receiver.control.ended || userOf(receiver) !== user) return false
+/**
+ * Sends an invalidation. Returns false if the receiver has gone, or has another user. A receiver
+ * with another user may still have the old values, so it gets null in place of the keys.
+ */
+export function deliver(
+  receiver: TrackedSession | undefined,
+  user: string,
+  changed: readonly string[] | null,
+): boolean {
+  if (receiver === undefined || receiver.control.ended) return false
+  const isSameUser = userOf(receiver) === user
+  const keys = isSameUser ? changed : null
   if (receiver.protocol === 3) {
     receiver.control.send((reply) => {
       reply.push(2)
@@ -175,7 +184,7 @@ export function deliver(receiver: TrackedSession | undefined, user: string, keys
       writeKeys(reply, keys)
     })
   }
-  return true
+  return isSameUser
 }
 
 function writeBroken(reply: ReplyWriter, redirect: number): void {

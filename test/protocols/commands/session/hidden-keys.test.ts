@@ -85,7 +85,21 @@ test('invalidations are redirected only to a connection that has the same user',
   await say(receiver, 'AUTH admin pw')
   client.send('SET a:key 1\n')
   await client.readTo('tracking-redir-broken')
-  assert.not.match(await say(receiver, 'PING'), 'invalidate')
+  assert.not.match(await say(receiver, 'PING'), 'a:key')
 })
+
+for (const login of ['AUTH admin pw', 'HELLO 3 AUTH admin pw', 'RESET\nHELLO 3 AUTH admin pw']) {
+  test(`a receiver that has another user after ${JSON.stringify(login)} gets null for each change`, async () => {
+    const server = await start({ access: accessWith(usersWith(['~'])) })
+    const [receiver, client] = [await logIn(server, 'a'), await logIn(server, 'a')]
+    await say(client, `CLIENT TRACKING ON REDIRECT ${/\d+/.exec(await say(receiver, 'CLIENT ID'))}`)
+    await say(receiver, login)
+    for (let i = 0; i < 2; i++) {
+      client.send('GET a:key\nSET a:key 1\n')
+      await client.readTo('tracking-redir-broken')
+      assert.is(await say(receiver, ''), '>2\r\n$10\r\ninvalidate\r\n_\r\n$3\r\nend\r\n')
+    }
+  })
+}
 
 test.run()
