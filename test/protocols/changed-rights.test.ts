@@ -83,7 +83,7 @@ function forAnotherMember(request: Request): Wait {
 /** `write` ends the wait, and `check` reads what a request that has ended must have left. */
 function forWrite(request: Request, write: string, check: string): Wait {
   return async ({ slow, admin, ask }) => {
-    await admin('GETLEASE a:k 60000')
+    await admin('GETLEASE a:k 60000\nXGROUP CREATE a:s g $ MKSTREAM')
     const held: (() => void)[] = []
     slow.held = held
     const response = ask(request, 'a')
@@ -151,10 +151,12 @@ const LEASES: readonly Request[] = [
   ['grpc', 'GetLease', { key, lease_ms: 1000, wait_ms: 60_000 }],
 ]
 const POPS = ['BLPOP a:q 0', 'BRPOPLPUSH a:q a:r 0', 'BLMPOP 0 1 a:q LEFT']
+const READ_GROUP = 'XREADGROUP GROUP g c BLOCK 0 STREAMS a:s >'
 const WAITS: readonly (readonly [name: string, wait: Wait])[] = [
   ...SLOW.map((request) => [`${request[0]} ${request[1]}`, forAnotherMember(request)] as const),
   ...LEASES.map((request) => [`${request[0]} lease`, forWrite(request, 'SET a:k SECRET', 'GET a:k')] as const),
   ...POPS.map((line) => [line, forWrite(['resp', line], 'RPUSH a:q SECRET', 'LPOP a:q')] as const),
+  [READ_GROUP, forWrite(['resp', READ_GROUP], 'XADD a:s * f SECRET', 'XREADGROUP GROUP g d STREAMS a:s >')],
   ['http body', forHttpBody],
   ['grpc message', forGrpcMessage],
 ]
