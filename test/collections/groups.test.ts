@@ -35,17 +35,26 @@ function streamOf(entries: number): StoredCollection {
   return stored
 }
 
-/** The items that are examined to read and acknowledge 500 entries. */
-function stepsWith(pending: number): number {
-  const stored = streamOf(pending + 500)
-  for (let left = pending; left > 0; left -= 100) read(stored, 100)
+/** The items that `run` examines. */
+function stepsOf(stored: StoredCollection, run: () => void): number {
   const { items } = stored.runner.collection
   const [seekFirst, next] = [items.seekFirst.bind(items), items.next.bind(items)]
   let steps = 0
   items.seekFirst = (isBefore) => seekFirst(() => ++steps > 0 && isBefore())
   items.next = () => ++steps > 0 && next()
+  run()
+  Object.assign(items, { seekFirst, next })
+  return steps
+}
+
+/** The items that are examined to read and acknowledge 500 entries. */
+function stepsWith(pending: number): number {
+  const stored = streamOf(pending + 500)
+  for (let left = pending; left > 0; left -= 100) read(stored, 100)
   stored.copies = 0
-  for (let i = 0; i < 500; i++) consume(stored)
+  const steps = stepsOf(stored, () => {
+    for (let i = 0; i < 500; i++) consume(stored)
+  })
   assert.ok(stored.copies <= 1, `${stored.copies} copies`)
   return steps
 }
@@ -53,6 +62,25 @@ function stepsWith(pending: number): number {
 test('an entry takes at most twice as many steps with 50,000 others pending as with 100', () => {
   const [few, many] = [stepsWith(100), stepsWith(50_000)]
   assert.ok(many <= 2 * few, `${many} and ${few} steps`)
+})
+
+test('a consumer or a group is deleted in one pass, and other consumers keep their entries', () => {
+  const pending = 3000
+  const stored = streamOf(pending)
+  for (let i = 0; i < pending / 50; i++) stored.run(GroupCommand.Read, '', 'group', `c${i % 3}`, '50', '0')
+  const listOf = (...consumer: string[]): Buffer => {
+    stored.run(GroupCommand.Pending, 'group', Buffer.alloc(16), Buffer.alloc(16, 0xff), `${pending}`, '0', ...consumer)
+    return Buffer.from(stored.runner.results.view())
+  }
+  const kept = listOf('c1')
+  for (const consumer of ['c2', 'c0']) {
+    const steps = stepsOf(stored, () => stored.run(GroupCommand.DeleteConsumer, 'group', consumer))
+    assert.equal(stored.runner.count, pending / 3)
+    assert.ok(steps < pending, `${steps} steps`)
+  }
+  assert.ok(kept.length > 0 && listOf().equals(kept))
+  const steps = stepsOf(stored, () => stored.run(GroupCommand.Destroy, 'group'))
+  assert.ok(steps < pending / 3, `${steps} steps`)
 })
 
 test('a consumer that polls an empty stream changes it every 50 ms', () => {

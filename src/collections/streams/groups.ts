@@ -139,9 +139,19 @@ export class Groups {
     this.#put(keyOf(Section.Consumer, number))
   }
 
-  /** Removes a consumer and its pending entries. */
+  /**
+   * Removes a consumer and its pending entries, in one pass over the pending entries of the group
+   * from the consumer's first one to its last one.
+   */
   deleteConsumer(group: Group, consumer: Consumer): void {
-    for (const id of [...this.idsOf(consumer)]) this.#remove(keyOf(Section.Pending, group.number, id))
+    const { items } = this.#stream.collection
+    const [first] = this.idsOf(consumer)
+    let more = this.#seek(keyOf(Section.Pending, group.number, first))
+    for (let left = consumer.pending; more && left > 0; ) {
+      const isOwn = this.#value().u48() === consumer.number
+      more = isOwn ? items.remove() : items.next()
+      if (isOwn) left--
+    }
     this.#remove(keyOf(Section.Owned, consumer.number), consumer.pending)
     this.#remove(keyOf(Section.Consumer, consumer.number))
     this.#remove(keyOf(Section.Name, group.number, consumer.name))

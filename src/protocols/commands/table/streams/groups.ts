@@ -259,7 +259,7 @@ const XGROUP_SUBCOMMANDS: readonly CommandRow[] = [
     arity: 5,
     flags: ['write'],
     summary: 'Removes a consumer with its pending entries, and returns their number.',
-    complexity: 'O(log N) for each of its pending entries.',
+    complexity: 'O(N) with the pending entries of the group, or O(log N) if the consumer has none.',
     syntax: 'key group consumer',
     action: refusable(XGROUP_REFUSALS, onNames(GroupCommand.DeleteConsumer), replyCount),
   },
