@@ -44,10 +44,7 @@ export class Executor {
       reportOutcome(this.#operations.run(operation, slot), done)
       return 0
     }
-    if (operation.code === Op.Lease) {
-      this.#lease(operation, slot, confirmMs, done)
-      return 0
-    }
+    if (operation.code === Op.Lease) return this.#lease(operation, slot, confirmMs, done)
     let saved: Outcome
     let keptBytes = 0
     const run = (): Effect => {
@@ -65,16 +62,17 @@ export class Executor {
   /**
    * Executes a lease request. A new lease waits for a replica, so that a failover does not grant a
    * second one. If no replica acknowledges it, the client still gets the token, because the lease
-   * already keeps all other clients from computing the value.
+   * already keeps all other clients from computing the value. Returns the same size as `run`.
    */
-  #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): void {
+  #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const outcome = this.#operations.run(operation, slot)
     if (!outcome.written || !this.#ownership.hasReplica(slot)) {
       reportOutcome(outcome, done)
-      return
+      return 0
     }
     const saved = copyOutcome(outcome)
     this.#ownership.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
+    return saved.entry?.bytes ?? 0
   }
 
   /**

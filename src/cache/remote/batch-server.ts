@@ -56,6 +56,7 @@ class LateResponse {
     this.#missing++
     return (part) => {
       this.#parts[index] = part
+      this.bytes += part.length
       if (--this.#missing === 0) this.#send?.(Buffer.concat(this.#parts))
     }
   }

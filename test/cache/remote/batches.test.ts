@@ -11,7 +11,7 @@ import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { NEVER, ValueKind } from '../../../src/model/entry.ts'
-import { slotOf } from '../../../src/model/slot.ts'
+import { slotOf, UNSHARDED_SLOT } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { singleMemberInfo } from '../../support/fake-topology.ts'
 import { type Asked, ask, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
@@ -64,6 +64,19 @@ function three(): Three {
 
 function callsOf(network: FakeNetwork, kind: number): string[] {
   return network.log.filter((line) => line.endsWith(` ${kind}`))
+}
+
+/** Returns a list that collects the sizes of the member's responses to batches. */
+function responseSizes(member: FakeMember): number[] {
+  const sizes: number[] = []
+  const handler = member.handlers.get(CallKind.Batch)
+  member.handle(CallKind.Batch, (from, body, respond) =>
+    handler?.(from, body, (answer) => {
+      sizes.push(answer.length)
+      respond?.(answer)
+    }),
+  )
+  return sizes
 }
 
 function states(asked: readonly Asked[]): string[] {
@@ -372,23 +385,39 @@ test('the size of a response is limited: requests after a large result are retri
   const keys = numbered(40)
   for (const key of keys) b.put(key, key.padEnd(40 * KIB, '..'))
   b.put('n', '0')
-  let longest = 0
-  const handler = b.handlers.get(CallKind.Batch)
-  b.handle(CallKind.Batch, (from, body, respond) =>
-    handler?.(from, body, (answer) => {
-      longest = Math.max(longest, answer.length)
-      respond?.(answer)
-    }),
-  )
+  const sizes = responseSizes(b)
   const asked = keys.map((key) => ask(cache, getOf(key)))
   const counted = ask(cache, operationOf(Op.Increment, 'n', '1'))
   clock.advance(100)
   assert.ok(asked.every(({ told }, i) => told?.entry?.value.startsWith(keys[i] as string)))
   assert.is(counted.told?.entry?.value, '1')
-  assert.ok(longest < 600 * KIB, `${longest} bytes`)
+  assert.ok(Math.max(...sizes) < 600 * KIB, `${sizes} bytes`)
   assert.is(callsOf(network, CallKind.Batch).length, 1)
   assert.ok(callsOf(network, CallKind.Operation).length > 20)
 })
+
+const LEASE = { ack: AckMode.Replica, expiry: ExpiryMode.In, expiryMs: 1000 }
+for (const [name, code, change] of [
+  ['reads', Op.Get, { ack: AckMode.Replica }],
+  ['lease requests that hit', Op.Lease, LEASE],
+  ['new leases with an old value', Op.Lease, { ...LEASE, refreshMs: 120_000 }],
+] as const) {
+  test(`the size of a response is limited in a batch that waits for replicas: ${name}`, () => {
+    const { b, cache, served, clock } = three()
+    const tag = numbered(100_000).find((one) => slotOf(Buffer.from(one)) === UNSHARDED_SLOT)
+    const keys = numbered(40).map((key) => `{${tag}}${key}`)
+    for (const key of keys) ask(served, setOf(key, key.padEnd(40 * KIB), { expiry: ExpiryMode.In, expiryMs: 60_000 }))
+    b.replicas.set(UNSHARDED_SLOT, 1)
+    const sizes = responseSizes(b)
+    const asked = keys.map((key) => ask(cache, operationOf(code, key, '', change)))
+    for (let ms = 0; ms < 200; ms++) {
+      clock.advance(1)
+      for (const { done } of b.awaited.splice(0)) done(true)
+    }
+    assert.ok(asked.every(({ told }, i) => told?.entry?.value.startsWith(keys[i] as string)))
+    assert.ok(sizes.length > 0 && Math.max(...sizes) < 600 * KIB, `${sizes} bytes`)
+  })
+}
 
 test('a full batch is sent immediately, and requests keep their order', () => {
   const { cache, clock, network } = three()
