@@ -406,6 +406,7 @@ export class ReplicationSender {
    */
   stopReplicating(slot: number): void {
     this.setState(slot, ReplicaState.NotReplicated)
+    this.#failedSnapshots.fill(0, slot, slot + 1)
     if (this.#ackWaiters.size === 0) return
     this.#lost ??= new SlotSet()
     this.#lost.add(slot)

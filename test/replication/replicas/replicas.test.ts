@@ -1,14 +1,14 @@
-/** Replicas: when a transfer record is written to their streams. */
+/** Replicas: when a transfer record is written to their streams, and the release of a slot. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
-import { IN_SYNC_MS, TRANSFER_SYNC_MS } from '../../../src/replication/options.ts'
+import { IN_SYNC_MS, SETTLE_MS, TRANSFER_SYNC_MS } from '../../../src/replication/options.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
-import type { ReplicationSender } from '../../../src/replication/stream/sender.ts'
+import { ReplicaState, type ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, FakeLink, FakeNetwork, newTable, peer, Recorder, term } from '../fakes.ts'
 
@@ -46,7 +46,7 @@ function behind() {
     replicas.writeTransfer(1, term(name, 3), SlotSet.of([SLOT]))
     clock.advance(10)
   }
-  return { clock, target, slow, transferTo }
+  return { clock, replicas, target, slow, transferTo }
 }
 
 test('the target gets the transfer record once, when all replicas have the last writes', () => {
@@ -74,6 +74,22 @@ test('a new term of the same member does not wait, and a replica that is already
   late.clock.advance(IN_SYNC_MS + 100)
   late.transferTo('target')
   assert.equal([own.target.records(), late.target.records()], [1, 1])
+})
+
+test('a slot that was released and taken again does not wait for the backoff of earlier snapshots', () => {
+  const { replicas } = behind()
+  const sender = replicas.sender(peer('target')) as ReplicationSender
+  const waitMs = (): number => sender.compareAtMs(SLOT) - sender.sinceMs.get(SLOT)
+  for (let i = 0; i < 9; i++) {
+    sender.setState(SLOT, ReplicaState.Comparing)
+    sender.setState(SLOT, ReplicaState.SendingSnapshot)
+    sender.snapshotFailed(SLOT)
+  }
+  assert.ok(waitMs() > 60_000)
+  replicas.release(SLOT)
+  replicas.ownershipTaken(term('me', 1), SlotSet.of([SLOT]))
+  assert.is(sender.state(SLOT), ReplicaState.Streaming)
+  assert.is(waitMs(), SETTLE_MS)
 })
 
 test.run()
