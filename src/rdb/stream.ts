@@ -71,7 +71,10 @@ export interface StreamEnd extends StreamCounters {
  */
 export interface StreamLimits {
   readonly allowBytes: (length: number) => void
+  /** Called for each word of a node. */
   readonly allowItem: () => void
+  /** Called for each group and consumer, and twice for each pending entry. */
+  readonly allowGroupPart: () => void
 }
 
 /**
@@ -81,7 +84,7 @@ export interface StreamLimits {
 export function* readStream(
   reader: ByteReader,
   type: number,
-  limits: StreamLimits = { allowBytes: () => {}, allowItem: () => {} },
+  limits: StreamLimits = { allowBytes: () => {}, allowItem: () => {}, allowGroupPart: () => {} },
 ): Generator<StreamEntry, StreamEnd, undefined> {
   const { allowBytes, allowItem } = limits
   for (let nodes = readLength(reader); nodes > 0; nodes--) {
@@ -143,10 +146,10 @@ function readGroup(reader: ByteReader, version: number, limits: StreamLimits): S
 }
 
 /** Reads a count, and then calls `read` that many times. */
-function readAll<T>(reader: ByteReader, { allowItem }: StreamLimits, read: () => T): T[] {
+function readAll<T>(reader: ByteReader, { allowGroupPart }: StreamLimits, read: () => T): T[] {
   const parts: T[] = []
   for (let left = readLength(reader); left > 0; left--) {
-    allowItem()
+    allowGroupPart()
     parts.push(read())
   }
   return parts

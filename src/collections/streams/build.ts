@@ -36,6 +36,7 @@ const collection = new Collection()
  * parts are inconsistent.
  */
 export function buildStream(parts: StreamParts): Collection {
+  if (parts.entriesAdded < parts.entries.length) throw new MalformedError('a stream has more entries than were added')
   reserve(parts)
   const stream = new Stream().open(collection)
   stream.save()

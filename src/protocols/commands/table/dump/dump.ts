@@ -86,7 +86,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     group: 'generic',
     categories: ['dangerous'],
     summary:
-      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect. A collection may have 250,000 elements, or half as many pairs. A stream may have about 20,000 entries.',
+      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect. A collection may have 250,000 elements, or half as many pairs. A stream may have about 20,000 entries, and a pending entry counts as two more.',
     since: '2.6.0',
     complexity: 'O(N) with the size of the value.',
     syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',

@@ -48,6 +48,11 @@ import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
  * `jackdaw import` stores a larger value in parts.
  */
 export const MAX_LOADED_ITEMS = 250_000
+/**
+ * A group, a consumer, and each of the two records of a pending entry count as this many items,
+ * because they take that much longer to load.
+ */
+const GROUP_PART_ITEMS = 10
 
 const VERSION = 8
 const STREAM_VERSION = 9
@@ -251,7 +256,11 @@ class ValueLoader {
   }
 
   #readStream(type: number): Collection {
-    const stream = readStream(this.reader, type, { allowBytes: this.#spend, allowItem: () => this.#countItem() })
+    const stream = readStream(this.reader, type, {
+      allowBytes: this.#spend,
+      allowItem: () => this.#countItem(),
+      allowGroupPart: () => this.#countItem(GROUP_PART_ITEMS),
+    })
     const entries: { id: Buffer; fields: Buffer }[] = []
     const fields = new ByteWriter()
     let next = stream.next()
@@ -319,8 +328,9 @@ class ValueLoader {
       throw new ReplyError(`ERR an item has ${bytes} bytes, over the limit of ${this.#maxItemBytes} (maxValueBytes)`)
   }
 
-  #countItem(): void {
-    if (--this.#itemsLeft < 0)
+  #countItem(weight: number = 1): void {
+    this.#itemsLeft -= weight
+    if (this.#itemsLeft < 0)
       throw new ReplyError(`ERR the value is over the limit of ${MAX_LOADED_ITEMS} items for RESTORE`)
   }
 
