@@ -47,6 +47,8 @@ export interface ServerFacts {
    * Statistics at the last CONFIG RESETSTAT, or `null`. INFO subtracts them; the metrics do not.
    */
   readonly reset: RespStats | null
+  /** The sections of the other parts of the member at that time. */
+  readonly othersAtReset: readonly InfoSection[]
 }
 
 export interface Rates {
@@ -94,7 +96,17 @@ const ORDER = [
  * wins for descriptions and the RESP server for counters.
  */
 export function infoSections(facts: ServerFacts, others: readonly InfoSection[]): readonly InfoSection[] {
-  return [...mergeSections(describe(facts), others, counted(facts))].sort((a, b) => rank(a) - rank(b))
+  const merged = mergeSections(describe(facts), others, statsSince(facts.othersAtReset, others), counted(facts))
+  return [...merged].sort((a, b) => rank(a) - rank(b))
+}
+
+/** Returns the section Stats, whose fields are all counters, without the counts of `before`. */
+function statsSince(before: readonly InfoSection[], now: readonly InfoSection[]): readonly InfoSection[] {
+  const name = 'Stats'
+  const fieldsOf = (sections: readonly InfoSection[]): InfoSection['fields'] =>
+    sections.find((section) => section.name === name)?.fields ?? []
+  const earlier = new Map(fieldsOf(before))
+  return [{ name, fields: fieldsOf(now).map(([field, n]) => [field, Number(n) - Number(earlier.get(field) ?? 0)]) }]
 }
 
 function rank({ name }: InfoSection): number {

@@ -185,6 +185,7 @@ export class RespServer {
   #closesAtMs: number | null = null
   #closing = false
   #statsBaseline: RespStats | null = null
+  #infoBaseline: readonly InfoSection[] = []
 
   constructor(options: RespServerOptions) {
     this.#options = options
@@ -428,6 +429,7 @@ export class RespServer {
       commandTimes: () => this.#commandStats.times(),
       resetStats: () => {
         this.#statsBaseline = this.stats()
+        this.#infoBaseline = this.#options.info()
         this.#commandStats.reset()
         this.#errorStats.reset()
       },
@@ -510,7 +512,7 @@ export class RespServer {
       scriptBytes: this.#engine.memoryBytes,
       failedLogins: this.#options.access.log.counters.resp.failed,
       watchingClients: watching.length,
-      watchedKeys: watching.reduce((sum, { watches }) => sum + watches.length, 0),
+      watchedKeys: new Set(watching.flatMap(({ watches }) => watches.map(({ key }) => key.toString('latin1')))).size,
       clientBytes: sessions.reduce((sum, { control }) => sum + control.inputBytes + control.outputBytes, 0),
       rates: this.#rateMeter.rates,
       commands: this.#commandStats.times(),
@@ -518,6 +520,7 @@ export class RespServer {
       scripts: this.#scripts.count,
       stats: this.stats(),
       reset: this.#statsBaseline,
+      othersAtReset: this.#infoBaseline,
     }
     return infoSections(facts, info())
   }

@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Flag } from '../../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import type { InfoSection } from '../../../src/protocols/resp/index.ts'
 import { COMMANDS } from '../../../src/protocols/resp/index.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { serversOf, withCluster, withMethod } from './harness.ts'
@@ -282,6 +283,27 @@ test('commands that only Redis has get an error that says so', async () => {
   ])
     await client.ask(`${command} a`, `-ERR unknown command '${command}': Jackdaw does not support ${feature}\r\n`)
   await client.ask('CLUSTER MEET', "-ERR unknown subcommand 'MEET'. Jackdaw does not support this command.\r\n")
+})
+
+test('CONFIG RESETSTAT also resets the counters of the cache, but no other of its figures', async () => {
+  let count = 5
+  const info = (): InfoSection[] => [
+    { name: 'Memory', fields: [['used_memory', count]] },
+    { name: 'Stats', fields: [['keyspace_hits', count]] },
+  ]
+  const client = await (await start({ info })).client()
+  await client.ask('CONFIG RESETSTAT', '+OK\r\n')
+  count += 2
+  client.send('INFO memory stats\nPING\n')
+  assert.match(await client.readTo('+PONG'), /used_memory:7\r.*keyspace_hits:2\r/s)
+})
+
+test('INFO counts a key once, however many clients watch it', async () => {
+  const server = await start()
+  const [one, other] = [await server.client(), await server.client()]
+  for (const client of [one, other]) await client.ask('WATCH a', '+OK\r\n')
+  one.send('INFO clients\nPING\n')
+  assert.match(await one.readTo('+PONG'), 'watching_clients:2\r\ntotal_watched_keys:1\r\n')
 })
 
 test.run()
