@@ -9,6 +9,7 @@ export {
   decodeTerm,
   encodeTerm,
   type History,
+  quorumStampMsOf,
   sameHistory,
   sameTerm,
   type Term,

@@ -32,6 +32,8 @@ export interface History extends Stamp {
    * complete copy.
    */
   readonly baseStampMs: number
+  /** The `quorumStampMsOf` of the term whose copy the history began with. 0 if it began empty. */
+  readonly inheritedStampMs: number
 }
 
 export interface Term extends Stamp {
@@ -65,9 +67,22 @@ export function compareTerms(a: Term | null, b: Term | null): number {
   )
 }
 
-/** A provisional term ranks below all others. Then a quorum term ranks above a minority term. */
+/**
+ * A provisional term ranks below all others. Then the term that goes back to the later failover by
+ * a majority ranks higher: if a majority shrinks to a minority, it must still beat the primary that
+ * it has replaced. Then a quorum term ranks above a minority term.
+ */
 export function compareRanks(a: Term, b: Term): number {
-  return Number(b.isProvisional) - Number(a.isProvisional) || Number(a.hasQuorum) - Number(b.hasQuorum)
+  return (
+    Number(b.isProvisional) - Number(a.isProvisional) ||
+    quorumStampMsOf(a) - quorumStampMsOf(b) ||
+    Number(a.hasQuorum) - Number(b.hasQuorum)
+  )
+}
+
+/** When the latest history with a quorum term began that `term` goes back to, in stamp time. */
+export function quorumStampMsOf({ hasQuorum, history }: Term): number {
+  return hasQuorum ? history.ms : history.inheritedStampMs
 }
 
 /**
@@ -114,7 +129,7 @@ export function encodeTerm(writer: ByteWriter, term: Term): void {
   encodeStamp(writer, term).u48(term.generation).u8(flags).text(term.name)
   encodeProcess(writer, term.from ?? null)
   encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseStampMs)
-  encodeProcess(writer, history.source)
+  encodeProcess(writer.u48(history.inheritedStampMs), history.source)
 }
 
 function encodeProcess(writer: ByteWriter, process: Process | null): void {
@@ -132,7 +147,8 @@ export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
   const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
   const [began, founder, fork] = [decodeStamp(reader), reader.text(), decodeStamp(reader)]
-  const history = { ...began, founder, fork, baseStampMs: reader.u48(), source: decodeProcess(reader) }
+  const [baseStampMs, inheritedStampMs] = [reader.u48(), reader.u48()]
+  const history = { ...began, founder, fork, baseStampMs, inheritedStampMs, source: decodeProcess(reader) }
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }

@@ -246,6 +246,23 @@ for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
   }
 }
 
+for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
+  test(`a majority that loses a member still wins against the member that was cut off (${evictionPolicy})`, () => {
+    const scene = new Scene({ nodes: 3, seed: 2, node: { evictionPolicy } })
+    const [survivor, dying, alone] = scene.members as [Instance, Instance, Instance]
+    scene.setAll(survivor, KEYS, 'old')
+    scene.calm()
+    scene.cutOff([alone], 45_000)
+    scene.setAll(survivor, KEYS, 'new')
+    scene.clock.advance(1000)
+    scene.kill(dying.name)
+    scene.clock.advance(90_000)
+    scene.heal()
+    for (const member of [survivor, alone]) assert.equal(scene.read(member, KEYS), ['new'])
+    scene.close()
+  })
+}
+
 test('if two members have both written to a slot, no key of it has an old value', () => {
   const scene = new Scene({ nodes: 2, seed: 1 })
   const [a, b] = scene.members as [Instance, Instance]

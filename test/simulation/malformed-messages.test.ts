@@ -181,7 +181,14 @@ function rareMessages(instance: Instance): [number, Buffer][] {
   const slots = SlotSet.of(Array.from({ length: 20 }, (_, i) => i))
   const { ms } = instance.node.internals.replication.term(1) ?? ZERO_STAMP
   const stamp = { ms: ms + 1000, counter: 7 }
-  const history = { ...stamp, founder: 'stranger', source: null, fork: stamp, baseStampMs: stamp.ms }
+  const history = {
+    ...stamp,
+    founder: 'stranger',
+    source: null,
+    fork: stamp,
+    baseStampMs: stamp.ms,
+    inheritedStampMs: 0,
+  }
   const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, isProvisional: false, history }
   const conflictingKeys = new ByteWriter()
   for (const slot of slots)

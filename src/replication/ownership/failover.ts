@@ -29,7 +29,7 @@ import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
-import { compareAges, compareTerms, sameHistory, type Term } from '../../placement/index.ts'
+import { compareAges, compareTerms, quorumStampMsOf, sameHistory, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { type Copy, decodeSlotStatus, encodeSlotStatus, encodeTerms, type SlotStatuses } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
@@ -517,8 +517,10 @@ export class Failover {
     const { hybrid, self } = this.#context
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
     const [fork, baseStampMs] = [copy?.position, baseStampMsOf(copy, isProvisional)]
+    const inheritedStampMs = copy === null ? 0 : quorumStampMsOf(copy.term)
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
-    const id = `${hasQuorum} ${isProvisional} ${source?.name} ${source?.generation} ${fork?.ms} ${fork?.counter} ${baseStampMs}`
+    const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs, inheritedStampMs]
+    const id = [hasQuorum, isProvisional, ...origin].join(' ')
     const earlier = terms.get(id)
     if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
     const stamp = hybrid.nextAbove(floor)
@@ -528,6 +530,7 @@ export class Failover {
       source,
       fork: fork ?? stamp,
       baseStampMs: baseStampMs ?? stamp.ms,
+      inheritedStampMs,
     }
     const term = { ...stamp, ...self(), hasQuorum, isProvisional, history }
     terms.set(id, term)
