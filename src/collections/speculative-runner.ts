@@ -16,7 +16,7 @@ import { SortedSetCommand } from './sorted-sets.ts'
 import { UndoLog } from './undo-log.ts'
 
 /** The outcome of one speculatively executed command. The fields are those of `Call`. */
-export interface TriedCommand {
+export interface SpeculatedCommand {
   readonly error: ErrorCode | null
   readonly count: number
   readonly results: Buffer
@@ -37,15 +37,15 @@ export class SpeculativeRunner extends CommandRunner {
    * reach `maxResultBytes` in total. With `isFull`, a command that makes the value larger fails
    * with `OUT_OF_MEMORY`.
    */
-  tryAll(
+  runAll(
     found: Entry,
     earlier: readonly Buffer[],
     commands: readonly Buffer[],
     { isFull, maxResultBytes }: { readonly isFull: boolean; readonly maxResultBytes: number },
-  ): TriedCommand[] {
+  ): SpeculatedCommand[] {
     const undoLog = new UndoLog(found.value, found.valueStart, found.valueEnd)
     const maxValueBytes = isFull ? found.valueEnd - found.valueStart : Number.POSITIVE_INFINITY
-    const tried: TriedCommand[] = []
+    const speculated: SpeculatedCommand[] = []
     let resultBytes = 0
     this.#current.setValue(found.value, found.valueStart, found.valueEnd).kind = found.kind
     try {
@@ -56,11 +56,11 @@ export class SpeculativeRunner extends CommandRunner {
         const changed = error === null && this.changed
         const emptied = changed && this.collection.length === 0
         const results = error === null ? Buffer.from(this.results.view()) : NO_BYTES
-        tried.push({ error, count, results, changed, event, effect, emptied })
+        speculated.push({ error, count, results, changed, event, effect, emptied })
         resultBytes += results.length + (effect?.length ?? 0)
         if (emptied || resultBytes >= maxResultBytes) break
       }
-      return tried
+      return speculated
     } finally {
       undoLog.undo()
       this.collection.undoLog = null

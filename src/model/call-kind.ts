@@ -66,7 +66,7 @@ export const CallKind = {
   MemberStats: 40,
   Decommission: 41,
   Removal: 42,
-  Try: 43,
+  Speculate: 43,
   ForceFailover: 44,
 
   // Observability. The bodies are JSON.

@@ -11,7 +11,7 @@ import { NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
-import { type ExclusiveDatabase, ExclusiveRun } from './exclusive-run.ts'
+import { type ExclusiveDatabase, ExclusiveScript } from './exclusive-script.ts'
 import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput, ScriptStopped, TOO_LONG } from './instance.ts'
 import {
   COLLECTED_BYTES,
@@ -155,11 +155,11 @@ export class ScriptEngine {
 
   /** Like `run`, for a script that may pause. Its first slice runs during this call. */
   runExclusively(input: ScriptInput, database: ExclusiveDatabase): Promise<Buffer> {
-    const run = new ExclusiveRun(this.#options.clock, database)
+    const exclusive = new ExclusiveScript(this.#options.clock, database)
     return this.#runWithPauses(input, {
-      call: (memory, start, end, protocol) => run.call(memory, start, end, protocol),
-      isDue: () => run.isDue(),
-      pause: () => run.pause(),
+      call: (memory, start, end, protocol) => exclusive.call(memory, start, end, protocol),
+      isDue: () => exclusive.isDue(),
+      pause: () => exclusive.pause(),
       grown: this.#host.grown,
       log: (level, message) => this.#options.log(level, message, input.user),
     })

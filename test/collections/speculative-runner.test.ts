@@ -82,14 +82,14 @@ for (const kind of Object.keys(commandsOf(new SeededRandom(1)))) {
       const pick = (): number => (round < 80 || random.next() < 0.5 ? 0 : randomBelow(random, makers.length))
       const commands = Array.from({ length: 6 }, () => (makers[pick()] as () => Buffer)())
       const before = Buffer.from(entry.value)
-      const tried = speculative.tryAll(entry, commands.slice(0, 2), commands.slice(2), NO_LIMITS)
+      const speculated = speculative.runAll(entry, commands.slice(0, 2), commands.slice(2), NO_LIMITS)
       assert.ok(entry.value.equals(before), `round ${round}`)
       const expected = commands.map((command) => {
         const error = real.run(command, 0, command.length, entry)
         if (error === null && real.changed && real.collection.buffer !== entry.value) entry = stored(real.collection)
         return [error, real.count, real.results.toBuffer().toString('latin1')]
       })
-      const found = tried.map(({ error, count, results }) => [error, count, results.toString('latin1')])
+      const found = speculated.map(({ error, count, results }) => [error, count, results.toString('latin1')])
       assert.deepEqual(found, expected.slice(2), `round ${round}`)
     }
     assert.ok(entry.value.length > 10_000)
@@ -98,10 +98,10 @@ for (const kind of Object.keys(commandsOf(new SeededRandom(1)))) {
 
 test('a speculative execution ends with the command that empties the collection, or that reaches the limit for results', () => {
   const [pop, all] = [commandOf(ListCommand.PopLeft, 600), commandOf(ListCommand.Range, 0, -1)]
-  const emptied = new SpeculativeRunner().tryAll(listOf(1000), [], [pop, pop, pop], NO_LIMITS).map((one) => one.emptied)
+  const emptied = new SpeculativeRunner().runAll(listOf(1000), [], [pop, pop, pop], NO_LIMITS).map((one) => one.emptied)
   assert.deepEqual(emptied, [false, true])
   assert.equal(
-    new SpeculativeRunner().tryAll(listOf(1000), [], [all, all, all], { isFull: false, maxResultBytes: 15_000 }).length,
+    new SpeculativeRunner().runAll(listOf(1000), [], [all, all, all], { isFull: false, maxResultBytes: 15_000 }).length,
     2,
   )
 })
@@ -113,7 +113,7 @@ test('in a full store, only a command that needs a larger value fails', () => {
   const push = commands[0] as Buffer
   grown.run(push, 0, push.length, listOf(5000))
   const errors = new SpeculativeRunner()
-    .tryAll(stored(grown.collection), [], commands, { ...NO_LIMITS, isFull: true })
+    .runAll(stored(grown.collection), [], commands, { ...NO_LIMITS, isFull: true })
     .map(({ error }) => error)
   assert.deepEqual(errors, [null, 'OUT_OF_MEMORY'])
 })

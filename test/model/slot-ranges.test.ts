@@ -1,4 +1,4 @@
-/** Runs of slots, compared with a decision for each slot. */
+/** Ranges of slots, compared with a decision for each slot. */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -112,7 +112,7 @@ test('a collection is copied once the commands and results of all runs are as la
   assert.is(await cheaply(scene, 200_000, () => say('EVAL', CHAIN, '2', list, other, '5000')), ':5000')
 })
 
-test('a script whose trials do not end in time fails, writes nothing and releases its locks', async () => {
+test('a script whose speculative execution does not end in time fails, writes nothing and releases its locks', async () => {
   const scene = start(3)
   const [list, other] = [keyAt(scene, 1, 'list'), keyAt(scene, 2, 'other')]
   const say = await scene.connect('jackdaw-0')
@@ -172,20 +172,20 @@ test('a forwarded transaction may have many commands on a collection of 15 MB', 
   assert.match((await exec(all, all, all, all, all, `RPOP ${key}`)).slice(-200), /-ERR .*\$1 b$/)
 })
 
-test('a script that runs several times reports only the errors of its last run', async () => {
+test('a script that runs several times reports only the errors of its last attempt', async () => {
   const requests = new RequestLog(new FakeClock())
   const scene = start(3, 1, { requests })
   const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'other')]
   const say = await scene.connect('jackdaw-0')
   await fill(say, 'RPUSH', queue, 100, 1000)
-  await say('EVAL', "redis.pcall(redis.call('llen', KEYS[1]) == 100 and 'real' or 'guessed')", '2', queue, other)
+  await say('EVAL', "redis.pcall(redis.call('llen', KEYS[1]) == 100 and 'real' or 'predicted')", '2', queue, other)
   assert.equal(
     requests.refusals.rows().map(({ command, count }) => [command, count]),
     [['real', 1]],
   )
 })
 
-test('a script that runs several times publishes once, and nothing that it has guessed', async () => {
+test('a script that runs several times publishes once, and nothing that rests on a prediction', async () => {
   const scene = start(3)
   const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'other')]
   const say = await scene.connect('jackdaw-0')
@@ -200,7 +200,7 @@ test('a script that runs several times publishes once, and nothing that it has g
   assert.equal([messages, await say('DBSIZE')], [['500'], ':1'])
 })
 
-test('nothing is written if a collection disappears between its trial and its change', async () => {
+test('nothing is written if a collection disappears between its speculative execution and its change', async () => {
   const scene = start(3)
   const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 2, 'other')]
   const say = await scene.connect('jackdaw-0')
@@ -243,7 +243,7 @@ test('the messages that wait for the writes of a script are limited', async () =
   assert.is(await say('EVAL', body, '2', keyAt(scene, 0, 'a'), keyAt(scene, 1, 'b'), 'x'.repeat(1_000_000)), ':5')
 })
 
-test('a loop with pcall ends on guesses too', async () => {
+test('a loop with pcall ends on predictions too', async () => {
   const scene = start(2)
   const [queue, other] = [keyAt(scene, 1, 'queue'), keyAt(scene, 0, 'other')]
   const say = await scene.connect('jackdaw-0')

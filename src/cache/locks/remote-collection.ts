@@ -11,7 +11,7 @@
  * copy. The collection is therefore fetched once the commands and results of all rounds are as
  * large as the collection. That at most doubles the cost (the ski rental problem).
  */
-import { CommandRunner, isRandomCommand, isSameCommand, type TriedCommand } from '../../collections/index.ts'
+import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../collections/index.ts'
 import { MIN_DELTA_BYTES } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
@@ -26,7 +26,7 @@ const STEP_BYTES = 24
 
 interface Step {
   readonly command: Buffer
-  readonly tried: TriedCommand
+  readonly speculated: SpeculatedCommand
   /** The result was too large for the response, so the command failed and changed nothing. */
   isRefused?: boolean
 }
@@ -84,12 +84,12 @@ export class RemoteCollection {
    * for a missing key. `too many`: the round should end, because predictions may keep a loop
    * running forever.
    */
-  next(command: Buffer): TriedCommand | null | 'too many' {
+  next(command: Buffer): SpeculatedCommand | null | 'too many' {
     const steps = this.#steps
     const step = steps[this.#position]
     if (step !== undefined && isSameCommand(step.command, command)) {
       this.#position++
-      return step.tried
+      return step.speculated
     }
     steps.length = this.#position
     this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
@@ -101,7 +101,7 @@ export class RemoteCollection {
     }
     this.#predicted.push(Buffer.from(command))
     const last = steps.slice(-LOOP_COMMANDS).findLast((one) => isSameCommand(one.command, command))
-    return last?.tried ?? null
+    return last?.speculated ?? null
   }
 
   /**
@@ -123,17 +123,17 @@ export class RemoteCollection {
     const { ms, counter, writer } = entry
     const base = { key: entry.keyBytes(), ms, counter, writer }
     if (this.#needsValue || this.#usedBytes >= this.bytes) return { ...base, earlier: [], commands: [] }
-    const writes = this.#steps.filter(({ tried, isRefused }) => tried.changed && isRefused !== true)
-    const earlier = writes.map(({ command, tried }) => tried.effect ?? command)
+    const writes = this.#steps.filter(({ speculated, isRefused }) => speculated.changed && isRefused !== true)
+    const earlier = writes.map(({ command, speculated }) => speculated.effect ?? command)
     return { ...base, earlier, commands: this.#predicted }
   }
 
   /** Stores the primary's response to `request` for the next round. Its bytes are not copied. */
-  received({ value, tried }: SpeculationResponse): void {
+  received({ value, speculated }: SpeculationResponse): void {
     if (value !== null) this.entry.setValue(value)
-    for (const [i, command] of this.#predicted.slice(0, tried.length).entries())
-      this.#steps.push({ command, tried: tried[i] as TriedCommand })
-    for (const step of this.#steps) this.#usedBytes += step.command.length + step.tried.results.length + STEP_BYTES
+    for (const [i, command] of this.#predicted.slice(0, speculated.length).entries())
+      this.#steps.push({ command, speculated: speculated[i] as SpeculatedCommand })
+    for (const step of this.#steps) this.#usedBytes += step.command.length + step.speculated.results.length + STEP_BYTES
   }
 }
 
@@ -159,26 +159,26 @@ export class RemoteCommands extends CommandRunner {
       const repeated = this.#asInLastRound(command.subarray(start, end))
       return super.run(repeated, 0, repeated.length, found)
     }
-    const tried = remote.next(command.subarray(start, end))
-    if (tried === 'too many') return 'TRY_AGAIN'
-    if (tried === null) {
+    const speculated = remote.next(command.subarray(start, end))
+    if (speculated === 'too many') return 'TRY_AGAIN'
+    if (speculated === null) {
       const error = super.run(command, start, end, null)
       this.changed = false
       return error
     }
-    this.lacksMemory ||= tried.error === 'OUT_OF_MEMORY'
+    this.lacksMemory ||= speculated.error === 'OUT_OF_MEMORY'
     this.results.reset()
-    this.results.raw(tried.results)
-    const isRefused = tried.changed && this.isTooLongToPop(0)
+    this.results.raw(speculated.results)
+    const isRefused = speculated.changed && this.isTooLongToPop(0)
     remote.setRefused(isRefused)
     if (isRefused) return 'MESSAGE_TOO_LARGE'
-    this.count = tried.count
-    this.changed = tried.changed
-    this.event = tried.event
-    this.effect = tried.effect
-    if (tried.emptied) this.collection.create(found.kind as CollectionKind)
+    this.count = speculated.count
+    this.changed = speculated.changed
+    this.event = speculated.event
+    this.effect = speculated.effect
+    if (speculated.emptied) this.collection.create(found.kind as CollectionKind)
     else this.collection.open(found.value, found.valueStart, found.valueEnd)
-    return tried.error
+    return speculated.error
   }
 
   /**

@@ -176,12 +176,12 @@ export class SlotLocks {
         leftBytes -= value.length
         lock.fetchedBytes += value.length
         if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
-        responses.push({ value: Buffer.from(value), tried: [] })
+        responses.push({ value: Buffer.from(value), speculated: [] })
         continue
       }
-      const tried = this.#commands.tryAll(found, earlier, commands, { isFull, maxResultBytes: leftBytes })
-      for (const { results } of tried) leftBytes -= results.length
-      responses.push({ value: null, tried })
+      const speculated = this.#commands.runAll(found, earlier, commands, { isFull, maxResultBytes: leftBytes })
+      for (const { results } of speculated) leftBytes -= results.length
+      responses.push({ value: null, speculated })
     }
     return responses
   }

@@ -7,7 +7,7 @@
  * layout.
  */
 
-import type { TriedCommand } from '../../collections/index.ts'
+import type { SpeculatedCommand } from '../../collections/index.ts'
 import {
   block,
   bool,
@@ -207,7 +207,7 @@ const speculationRequest = struct({
 })
 export type SpeculationRequest = ValueOf<typeof speculationRequest>
 
-const triedCommand = struct<TriedCommand>({
+const speculatedCommand = struct<SpeculatedCommand>({
   error: nullable<ErrorCode>({ write: text.write, read: (reader) => errorCode(reader.text()) }),
   count: f64,
   results: block,
@@ -217,7 +217,7 @@ const triedCommand = struct<TriedCommand>({
   emptied: bool,
 })
 /** The whole value if it was requested, or the results, which may cover only the first commands. */
-const speculationResponse = struct({ value: nullable(block), tried: list(u32, triedCommand) })
+const speculationResponse = struct({ value: nullable(block), speculated: list(u32, speculatedCommand) })
 export type SpeculationResponse = ValueOf<typeof speculationResponse>
 
 /**
@@ -226,7 +226,7 @@ export type SpeculationResponse = ValueOf<typeof speculationResponse>
  * collection is gone.
  */
 export const SPECULATE = call(
-  CallKind.Try,
+  CallKind.Speculate,
   struct({ id: text, speculations: list(u32, speculationRequest) }),
   reply(list(u32, speculationResponse)),
 )

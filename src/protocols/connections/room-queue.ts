@@ -81,13 +81,13 @@ export class RoomQueue {
   #isDue = false
   #overdraft: Overdraft | null = null
   #stalls = new Map<Account, Stall>()
-  readonly #turn: TimeSlice
+  readonly #timeSlice: TimeSlice
   readonly #serveSoon: () => void
   readonly #checkLater: () => void
 
   constructor(memory: Memory, clock: Clock) {
     this.#memory = memory
-    this.#turn = new TimeSlice(clock)
+    this.#timeSlice = new TimeSlice(clock)
     this.#serveSoon = coalesced(clock, 'soon', () => this.#serve())
     this.#checkLater = coalesced(clock, CHECK_MS, () => this.#closeStalled())
   }
@@ -188,7 +188,7 @@ export class RoomQueue {
    */
   #serve(): void {
     this.#isDue = false
-    this.#turn.begin()
+    this.#timeSlice.begin()
     let isBlocked = false
     for (const waiter of this.#waiting) {
       const { room, bytes } = waiter
@@ -199,7 +199,7 @@ export class RoomQueue {
       }
       this.#waiting.delete(waiter)
       waiter.done(error)
-      if (this.#waiting.size > 0 && this.#turn.overNow()) {
+      if (this.#waiting.size > 0 && this.#timeSlice.overNow()) {
         this.wake()
         return
       }

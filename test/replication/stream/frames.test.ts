@@ -99,7 +99,7 @@ for (const [expected, write] of FRAMES) {
   })
 }
 
-test('entries of all shapes are read as they were written, in runs of any length and with other frames between them', () => {
+test('entries of all shapes are read as they were written, in groups of any length and with other frames between them', () => {
   const frames = new FrameWriter()
   const expected: string[] = []
   for (let i = 0; i < 200; i++) {

@@ -33,22 +33,22 @@ function put(store: Store, key: string, value: string, ms: number = 1): void {
 }
 
 function reads(keys: readonly string[]): RequestBatch {
-  const run = new RequestBatch()
-  run.buffer = Buffer.from(keys.join(''))
-  run.count = keys.length
+  const batch = new RequestBatch()
+  batch.buffer = Buffer.from(keys.join(''))
+  batch.count = keys.length
   let at = 0
   for (const [i, key] of keys.entries()) {
-    run.keyStart[i] = at
+    batch.keyStart[i] = at
     at += key.length
-    run.keyEnd[i] = at
+    batch.keyEnd[i] = at
   }
-  return run
+  return batch
 }
 
-function valuesAt(store: Store, run: RequestBatch): (string | null)[] {
+function valuesAt(store: Store, batch: RequestBatch): (string | null)[] {
   const into = new Entry()
-  return Array.from({ length: run.count }, (_, i) =>
-    store.getAt(run, i, NOW_MS, into) ? into.valueBytes().toString() : null,
+  return Array.from({ length: batch.count }, (_, i) =>
+    store.getAt(batch, i, NOW_MS, into) ? into.valueBytes().toString() : null,
   )
 }
 
@@ -67,10 +67,10 @@ test('keys are found together as they are alone, in small and large slots, exist
       if (kind === 0) return `{one}-${below(OF_ONE_SLOT + 100)}`
       return kind === 1 ? `absent-${below(1000)}` : `key-${below(2200)}`
     })
-    const run = reads(keys)
-    store.lookUpBatch(run)
+    const batch = reads(keys)
+    store.lookUpBatch(batch)
     assert.equal(
-      valuesAt(store, run),
+      valuesAt(store, batch),
       keys.map((key) => valueUnder(store, key)),
     )
   }
@@ -79,8 +79,8 @@ test('keys are found together as they are alone, in small and large slots, exist
 test('a key that has been moved, removed, deleted or added since is looked up again', () => {
   const store = filled()
   const keys = ['key-1', 'key-2', 'key-3', 'key-4', 'new']
-  const run = reads(keys)
-  store.lookUpBatch(run)
+  const batch = reads(keys)
+  store.lookUpBatch(batch)
   put(store, 'key-1', 'x'.repeat(1000), 2)
   store.drop(Buffer.from('key-2'), 0, 5, { ms: 1, counter: 0, writer: 'me' })
   const deleted = new Entry().setKey(Buffer.from('key-3')).setVersion(2, 0, 'me')
@@ -88,7 +88,7 @@ test('a key that has been moved, removed, deleted or added since is looked up ag
   store.apply(deleted, NOW_MS)
   put(store, 'key-4', 'value z', 2)
   put(store, 'new', 'here now', 2)
-  assert.equal(valuesAt(store, run), ['x'.repeat(1000), null, null, 'value z', 'here now'])
+  assert.equal(valuesAt(store, batch), ['x'.repeat(1000), null, null, 'value z', 'here now'])
 })
 
 test('a handle has the stamp of the entry, live or not, and can be used for a write', () => {
@@ -96,14 +96,14 @@ test('a handle has the stamp of the entry, live or not, and can be used for a wr
   const deleted = new Entry().setKey(Buffer.from('key-3')).setVersion(5, 6, 'me')
   deleted.tombstone = true
   store.apply(deleted, NOW_MS)
-  const run = reads(['key-3', 'absent'])
+  const batch = reads(['key-3', 'absent'])
   const place = new EntryHandle()
-  store.lookUpBatch(run)
-  assert.is(store.handleAt(run, 1, NOW_MS, place), false)
-  assert.is(store.handleAt(run, 0, NOW_MS, place), true)
+  store.lookUpBatch(batch)
+  assert.is(store.handleAt(batch, 1, NOW_MS, place), false)
+  assert.is(store.handleAt(batch, 0, NOW_MS, place), true)
   assert.equal([place.ms, place.counter], [5, 6])
-  const entry = new Entry().setKey(run.buffer, 0, 5).setValue(Buffer.from('again')).setVersion(6, 0, 'me')
-  assert.is(store.apply(entry, NOW_MS, run.slot[0], place), 'applied')
+  const entry = new Entry().setKey(batch.buffer, 0, 5).setValue(Buffer.from('again')).setVersion(6, 0, 'me')
+  assert.is(store.apply(entry, NOW_MS, batch.slot[0], place), 'applied')
   assert.is(valueUnder(store, 'key-3'), 'again')
 })
 
@@ -113,12 +113,12 @@ test('a read in a batch counts as an access for eviction', () => {
     new SeededRandom(3),
   )
   put(store, 'k', 'v')
-  const run = reads(['k'])
+  const batch = reads(['k'])
   const frequency = (): number => store.describe(Buffer.from('k'), 0, 1, NOW_MS)?.frequency ?? 0
   const before = frequency()
   for (let i = 0; i < 100; i++) {
-    store.lookUpBatch(run)
-    valuesAt(store, run)
+    store.lookUpBatch(batch)
+    valuesAt(store, batch)
   }
   assert.ok(frequency() > before)
 })

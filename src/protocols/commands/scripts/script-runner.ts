@@ -5,7 +5,7 @@
  * keys, and each `redis.call` returns at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own. In a database that is not sharded, every
  * script is an atomic request at the primary, on any key. One that lists keys may pause there,
- * while the other requests of these databases wait (`scripting/exclusive-run.ts`). In other
+ * while the other requests of these databases wait (`scripting/exclusive-script.ts`). In other
  * databases, SCAN needs all members. So a script with keys whose first command is SCAN begins again
  * like a script without keys.
  */

@@ -33,9 +33,9 @@ function setsAt(args: Arguments, execute: Execute, first: number, last: number):
 
 function replies(combine: Combine): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const members = combine(setsAt(args, execute, 1, args.count - 1))
-    reply.set(members.length)
-    for (const { element } of members) reply.bulk(Buffer.from(element, 'latin1'))
+    const elements = combine(setsAt(args, execute, 1, args.count - 1))
+    reply.set(elements.length)
+    for (const { element } of elements) reply.bulk(Buffer.from(element, 'latin1'))
   }
 }
 

@@ -49,7 +49,7 @@ function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: 
 type Combine = (sources: readonly ElementSource[], aggregate: Aggregate) => ScoredElement[]
 
 interface Combination {
-  readonly members: ScoredElement[]
+  readonly elements: ScoredElement[]
   readonly hasScores: boolean
 }
 
@@ -78,15 +78,15 @@ function combinationOf(
     } else if (countAt === 1 && args.is(i, 'WITHSCORES')) hasScores = true
     else throw new ReplyError(SYNTAX_ERROR)
   }
-  return { members: combine(sources, aggregate), hasScores }
+  return { elements: combine(sources, aggregate), hasScores }
 }
 
 function replies(combine: Combine, command: string): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const { members, hasScores } = combinationOf(args, execute, 1, combine, command)
+    const { elements, hasScores } = combinationOf(args, execute, 1, combine, command)
     const isFlat = !hasScores || reply.protocol === 2
-    reply.array(hasScores && isFlat ? 2 * members.length : members.length)
-    for (const { element, score } of members) {
+    reply.array(hasScores && isFlat ? 2 * elements.length : elements.length)
+    for (const { element, score } of elements) {
       if (!isFlat) reply.array(2)
       reply.bulk(Buffer.from(element, 'latin1'))
       if (hasScores) reply.double(score)
@@ -96,10 +96,10 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
 
 function stores(combine: Combine, command: string, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const { members } = combinationOf(args, execute, 2, combine, command)
+    const { elements } = combinationOf(args, execute, 2, combine, command)
     const strings = new ByteWriter()
     writeString(strings, Buffer.from(String(AddOption.InOrder)))
-    for (const { element, score } of members) {
+    for (const { element, score } of elements) {
       writeString(strings, Buffer.from(element, 'latin1'))
       writeDouble(strings, score)
     }
@@ -109,7 +109,7 @@ function stores(combine: Combine, command: string, event: EventCode): AtomicComm
 
 const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
   const [options, ...range] = rangeArguments(args, 3, {}, false)
-  const members = runCommand(
+  const elements = runCommand(
     execute,
     args,
     2,
@@ -119,7 +119,7 @@ const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
   )
   const strings = new ByteWriter()
   writeString(strings, Buffer.from(String((Number(options) & RangeOption.Reversed) === 0 ? AddOption.InOrder : 0)))
-  strings.raw(members.rest())
+  strings.raw(elements.rest())
   reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), EventCode.SortedSetRange))
 }
 
@@ -137,7 +137,7 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
     const options = RangeBy.Rank | RangeOption.WithScores | (isSecond ? RangeOption.Reversed : 0)
     const pop = (i: number): StringReader =>
       runCommand(execute, args, i, SortedSetCommand.Pop, options, 0, -1, 0, count)
-    popFirst(args, reply, [countAt + 1, keysEnd], 2, pop, (members) => writeScored(reply, members, false))
+    popFirst(args, reply, [countAt + 1, keysEnd], 2, pop, (elements) => writeScored(reply, elements, false))
   }
 }
 
@@ -146,9 +146,9 @@ function popsFirst(options: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const pop = (i: number): StringReader =>
       runCommand(execute, args, i, SortedSetCommand.Pop, RangeBy.Rank | RangeOption.WithScores | options, 0, 0)
-    popFirst(args, reply, [1, args.count - 1], 3, pop, (members) => {
-      replyNext(reply, members)
-      writeScore(reply, members)
+    popFirst(args, reply, [1, args.count - 1], 3, pop, (elements) => {
+      replyNext(reply, elements)
+      writeScore(reply, elements)
     })
   }
 }

@@ -1,5 +1,5 @@
 /**
- * ExclusiveRun: the time of an atomic script that may take long, because it goes through all keys
+ * ExclusiveScript: the time of an atomic script that may take long, because it goes through all keys
  * of a database that is not sharded. Other requests for these keys wait until it ends.
  *
  * The first slice has `MAX_BLOCKING_MS`, like any atomic script. After that, the script pauses
@@ -22,7 +22,7 @@ export interface ExclusiveDatabase {
 
 const NOT_OWNED = 'The member may no longer be the primary, so the script was stopped. Its earlier writes may be kept.'
 
-export class ExclusiveRun {
+export class ExclusiveScript {
   readonly #clock: Clock
   readonly #database: ExclusiveDatabase
   #deadlineMs: number
