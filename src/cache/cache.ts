@@ -92,7 +92,8 @@ export interface AtomicRequest {
    * call counts, so `run` must have no other effects.
    *
    * With keys of one slot, `run` may return a promise, which must not reject. The slot is then
-   * locked and `execute` stays valid until it resolves. Replicas get the later writes one by one.
+   * locked and `execute` stays valid until it resolves. Replicas get the writes after the first
+   * pause one by one, not as one atomic unit.
    */
   readonly run: (execute: Execute) => Promise<void> | void
   /**
@@ -251,7 +252,10 @@ export interface LocalKeys {
   /** The number of keys, including expired keys that were not removed yet. O(1). */
   readonly size: number
 
-  /** Whether this member may still execute operations. An atomic request asks after each pause. */
+  /**
+   * Whether this member may still write to the slot of the unsharded databases. An atomic request
+   * that pauses checks this each time it continues.
+   */
   readonly isOwned: boolean
 
   /**

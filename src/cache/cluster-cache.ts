@@ -1,3 +1,8 @@
+/**
+ * Cluster cache: the cache of one member, for all databases. It creates and connects the parts of
+ * this folder. An operation is checked, and then executed here (`execute/`) or forwarded to the
+ * primary of its slot (`remote/`). Transactions over several slots go to `locks/`.
+ */
 import { buffers } from '../lib/buffer-pool.ts'
 import type { UnitAdmission } from '../model/atomic-unit.ts'
 import type { Done } from '../model/errors.ts'
@@ -300,7 +305,10 @@ export class ClusterCache {
 
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
     const { unit } = this.context.store
-    /** Set if the request continues after its unit. Its first write still decides for all. */
+    /**
+     * Set if the request has paused, which ends its atomic unit. The memory admission of its first
+     * write then also applies to its later writes.
+     */
     let admission: UnitAdmission | null = null
     const execute = (operation: Operation): Outcome => {
       operation.origin = origin

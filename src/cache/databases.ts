@@ -1,6 +1,6 @@
 /**
  * Databases: what the protocol servers see of the cache. Each of the 16 databases of Redis has keys
- * of its own (see `model/stored-key.ts`). HTTP, text and gRPC use database 0.
+ * of its own (see `model/stored-key.ts`). The text protocol and gRPC use database 0.
  *
  * The slot of a stored key is the slot of the client's key, so a key can be moved between databases
  * within its slot. Databases that are not sharded share one slot (`model/slot.ts`).

@@ -17,7 +17,10 @@ import { Collection } from './collection.ts'
 import { StringReader } from './item-encoding.ts'
 import { Stream } from './streams/stream.ts'
 
-/** A first estimate, with room for quotes and commas. */
+/**
+ * Estimated bytes of JSON for each stored byte, including quotes and commas. It sets the initial
+ * size of the output buffer.
+ */
 const TEXT_PER_STORED_BYTE = 1.1
 
 const collection = new Collection()

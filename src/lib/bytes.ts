@@ -81,7 +81,10 @@ export function textAt(buffer: Buffer, start: number, length: number): string {
 const INITIAL_CAPACITY = 1024
 /** A `ByteWriter` that needs more than this many bytes takes its buffer from the buffer pool. */
 const MAX_OWN_CAPACITY = 512 * 1024
-/** A scratch writer keeps a buffer up to this size. Lower: it has to grow again more often. */
+/**
+ * A scratch writer (see `ByteWriter.scratch`) keeps a buffer up to this size between requests.
+ * Lower: the writer has to grow again more often.
+ */
 const MAX_SCRATCH_CAPACITY = 2 * 1024 * 1024
 
 export class ByteWriter {
@@ -94,8 +97,9 @@ export class ByteWriter {
   }
 
   /**
-   * Returns a writer that all requests share. Its content is valid only until the running code has
-   * returned. It then gives up a large buffer, so that one large request takes no memory for good.
+   * Returns a scratch writer: one that all requests share. Its content is valid only until the
+   * current callback has returned. The writer then releases a large buffer, so that one large
+   * request does not occupy memory permanently.
    */
   static scratch(): ByteWriter {
     const writer = new ByteWriter()
@@ -245,7 +249,8 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return
     let capacity = this.#buffer.length * 2
     while (capacity < needed) capacity *= 2
-    // Unwritten pages take no memory, but an outgrown buffer does. So leave out the last step.
+    // A buffer of this size is not pooled, so skip a doubling: unwritten pages take no memory, but
+    // an outgrown buffer does until it is freed.
     if (this.#isScratch && capacity > MAX_IDLE_BYTES) capacity = Math.max(capacity, 4 * MAX_IDLE_BYTES)
     const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)
@@ -254,7 +259,10 @@ export class ByteWriter {
     if (this.#isScratch && capacity > MAX_SCRATCH_CAPACITY) this.#recycleLater()
   }
 
-  /** A method of its own, because a closure in `#reserve` would cost every call an allocation. */
+  /**
+   * Releases the buffer after the current callback. This is a separate method, because a closure in
+   * `#reserve` would cost every call an allocation.
+   */
   #recycleLater(): void {
     garbage.releaseLater(() => this.recycle())
   }

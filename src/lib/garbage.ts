@@ -37,8 +37,9 @@ const OLD_BYTES = 8 * 1024 * 1024
  */
 const OLD_SHARE = 1 / 4
 /**
- * After this much growth at once, the whole heap is collected without waiting for survivors. A very
- * large message is copied again right away, and the copies of the previous one must be gone first.
+ * If buffers have grown by this much since the last collection, the whole heap is collected at
+ * once, not only the young generation. A very large message is copied again right away, and the
+ * copies of the previous one must be gone first.
  */
 const BURST_BYTES = 32 * 1024 * 1024
 

@@ -154,7 +154,8 @@ export const ENOUGH_CLOCKS = 5
 export const STALE_CLOCK_MS = 120_000
 
 /**
- * How long a mismatch of member keys, protocol versions or `unshardedDatabases` is remembered.
- * Members contact each address every 2.5 s before they have joined, and every 5 to 10 s later.
+ * How long a mismatch of member keys, protocol versions or `unshardedDatabases` is remembered, and
+ * a probe that arrives before this member has joined. Members contact each address every 2.5 s
+ * before they have joined, and every 5 to 10 s later.
  */
 export const DISAGREEMENT_MS = 15_000

@@ -112,7 +112,7 @@ export class Swim {
    * version.
    */
   readonly #differedMs = { sharding: Number.NEGATIVE_INFINITY, protocol: Number.NEGATIVE_INFINITY }
-  /** When another member has last probed this process. */
+  /** When another member last probed this process, in monotonic ms. */
   #probedMs = Number.NEGATIVE_INFINITY
 
   /** Throws a `RangeError` if the name, the generation or the meta does not fit into a record. */
@@ -154,7 +154,8 @@ export class Swim {
     if (this.#parts.keysDiffer?.() === true) return 'keys'
     if (this.#differs('protocol')) return 'protocol'
     if (this.#differs('sharding')) return 'sharding'
-    // The push of this member was small and has arrived. The response has all members.
+    // A member that is probed but has not joined is on a path that loses large packets: its small
+    // push has arrived, but the large response with all members has not.
     return !this.joined && this.#context.clock.now() - this.#probedMs < DISAGREEMENT_MS ? 'path' : null
   }
 

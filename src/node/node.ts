@@ -335,7 +335,8 @@ export class Node {
 
   /**
    * Whether this member is ready, and why. It becomes ready when its assigned copies are in sync,
-   * and stays ready until it stops, except while it has withdrawn (`path-check.ts`).
+   * and stays ready until it stops, except while it has withdrawn (`path-check.ts`), or is
+   * unreachable and has no slots.
    */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const trouble = this.#paths.describe() || this.#reach.describe()
@@ -347,7 +348,10 @@ export class Node {
     return this.#ready && !this.#paths.isWithdrawn && !this.#isLeftOut
   }
 
-  /** This member has started alone, and others that cannot reach it have taken over its slots. */
+  /**
+   * True if no other member can reach this one and it has no slots. That happens when it has
+   * started alone, and the others have taken over its slots.
+   */
   get #isLeftOut(): boolean {
     return this.#reach.isUnreachable && this.#replication.stats().primarySlots === 0
   }

@@ -140,7 +140,10 @@ export class PathCheck {
     return this.#parts.membership.members().filter(isAlive)
   }
 
-  /** A member that has withdrawn counts as dead, but is named for as long as it responds. */
+  /**
+   * The members to check: the live ones, and withdrawn ones that still return small echoes. A
+   * withdrawn member counts as dead, but should be reported as stalled for as long as it responds.
+   */
   #running(): Member[] {
     const hasWithdrawn = ({ name, meta }: Member): boolean => meta.withdrawn && this.#suspected.includes(name)
     return this.#parts.membership.members().filter((member) => isAlive(member) || hasWithdrawn(member))

@@ -100,7 +100,10 @@ export class RequestLog {
     if (hasLine) this.#writeLine(entry, id, traceId)
   }
 
-  /** Records the spans of a request whose parts are added on their own. */
+  /**
+   * Records only the spans of a request, without an entry in the slow log. HTTP uses this for
+   * requests with Redis commands, because each command is logged separately.
+   */
   trace(request: FinishedRequest): void {
     this.#spans?.record(request)
   }

@@ -269,7 +269,7 @@ export class ScriptEngine {
     this.#droppedBytes += instance?.memoryBytes ?? 0
     if (this.#droppedBytes < COLLECTED_BYTES) return
     this.#droppedBytes = 0
-    // The running code still refers to the instance.
+    // Collect after the current callback, because the caller still refers to the instance.
     garbage.releaseLater(() => garbage.collect())
   }
 }

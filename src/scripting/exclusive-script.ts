@@ -1,10 +1,10 @@
 /**
- * ExclusiveScript: the time of an atomic script that may take long, because it goes through all keys
- * of a database that is not sharded. Other requests for these keys wait until it ends.
+ * ExclusiveScript: schedules an atomic script that may take long, because it visits all keys of a
+ * database that is not sharded. Other requests for these keys wait until it ends.
  *
  * The first slice has `MAX_BLOCKING_MS`, like any atomic script. After that, the script pauses
- * regularly, so that its member stays in contact with the others and serves other slots. It has
- * `MAX_EXCLUSIVE_MS`, and more time for as long as it makes its database smaller.
+ * regularly, so that its member stays in contact with the others and serves other slots. The script
+ * is stopped after `MAX_EXCLUSIVE_MS`, but gets more time for as long as it removes keys.
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
@@ -14,9 +14,9 @@ import { EXCLUSIVE_SLICE_MS, MAX_BLOCKING_MS, MAX_EXCLUSIVE_MS, PROGRESS_KEYS, P
 export interface ExclusiveDatabase {
   /** Executes a command, see `ScriptHost.call`. Another script may overwrite the reply. */
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer
-  /** The number of its keys. */
+  /** Returns the number of keys in the database. */
   size(): number
-  /** False if another member may have become its primary. */
+  /** Returns false if another member may have become the primary of the database. */
   isOwned(): boolean
 }
 
@@ -27,7 +27,10 @@ export class ExclusiveScript {
   readonly #database: ExclusiveDatabase
   #deadlineMs: number
   #sliceEndMs: number
-  /** The size of the database, read again after each pause, so that expiry is no progress. */
+  /**
+   * The number of keys in the database. It is read again after each pause, so that keys that expire
+   * meanwhile do not count as progress of the script.
+   */
   #keys: number
   /** By how much the script has made the database smaller since it last got more time. */
   #removedKeys = 0

@@ -2,7 +2,8 @@
 
 /**
  * A script is stopped if it blocks other clients for longer than this. The limit applies to a whole
- * script with keys, to all scripts of one transaction together, and to compilation.
+ * script with keys, to all scripts of one transaction together, and to compilation. A script that
+ * may pause (`exclusive-script.ts`) pauses after this time instead.
  */
 export const MAX_BLOCKING_MS = 500
 /**
@@ -14,14 +15,20 @@ export const MS_PER_KEY = 0.25
 /** Limit for the total duration of a script without keys, including all waits. */
 export const MAX_TOTAL_MS = 600_000
 /**
- * Limit for a script that lists the keys of a database that is not sharded. Higher: an endless
+ * Time limit for a script that lists the keys of a database that is not sharded. Higher: an endless
  * script keeps the other requests of these databases waiting for longer.
  */
 export const MAX_EXCLUSIVE_MS = 2000
-/** Whenever such a script has removed `PROGRESS_KEYS` more keys, it has `PROGRESS_MS` left. */
+/**
+ * Each time a script under `MAX_EXCLUSIVE_MS` has removed `PROGRESS_KEYS` more keys, its deadline
+ * is extended to at least `PROGRESS_MS` from then.
+ */
 export const PROGRESS_KEYS = 1000
 export const PROGRESS_MS = 1000
-/** Its time between two pauses. Higher: the requests of sharded databases wait for longer. */
+/**
+ * The time between two pauses of a script under `MAX_EXCLUSIVE_MS`. Higher: the requests of sharded
+ * databases wait for longer.
+ */
 export const EXCLUSIVE_SLICE_MS = 10
 
 /**
@@ -50,7 +57,7 @@ export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
  */
 export const MAX_IDLE_BYTES = 32 * 1024 * 1024
 /**
- * After Lua instances have allocated this much, the next script forces a full garbage collection.
- * Only that frees a discarded instance, and V8 hardly counts its memory. Lower: more pauses.
+ * When dropped Lua instances add up to this much memory, a full garbage collection is forced. Only
+ * that frees an instance, and V8 hardly counts its memory. Lower: more pauses.
  */
 export const COLLECTED_BYTES = 32 * 1024 * 1024

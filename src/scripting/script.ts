@@ -3,7 +3,10 @@
  */
 import { hash } from 'node:crypto'
 
-/** `allow-key-locking` is from Upstash. It permits what always happens here: no global lock. */
+/**
+ * The flags of a shebang line. `allow-key-locking` is from Upstash, where it lets a script run
+ * without a global lock. It has no effect, because Jackdaw has no such lock.
+ */
 const FLAGS = [
   'no-writes',
   'allow-oom',
@@ -24,7 +27,9 @@ export interface Script {
    * The flags of the shebang line. `null` for a script without that line, which may do everything.
    */
   readonly flags: ReadonlySet<ScriptFlag> | null
-  /** The source has the name of SCAN or KEYS as a string, so it may visit all keys. */
+  /**
+   * True if the source contains SCAN or KEYS as a quoted string, so the script may visit all keys.
+   */
   readonly listsKeys: boolean
 }
 

@@ -111,12 +111,15 @@ export class Executor {
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
-  /** For `confirmEarlierWrites`. */
+  /** The number of changes for the disk so far. Callers pass it to `confirmEarlierWrites` later. */
   get diskChanges(): number {
     return this.#disk.changes
   }
 
-  /** Waits for the writes of a function that has paused. It began at `diskChanges`. */
+  /**
+   * Waits until replicas and the disk have the writes of an atomic request that has paused, as far
+   * as requested. `diskChanges` is the value of that getter when the request began.
+   */
   confirmEarlierWrites(slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
     const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, done) : done
     if (ack === AckMode.Local) finished(null)

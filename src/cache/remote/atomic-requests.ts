@@ -2,7 +2,8 @@
  * Atomic requests: forwards a script or transaction whose keys are all in one slot to its primary,
  * where the `AtomicHandler` executes it. Such a request costs one message and locks no slot.
  *
- * A request that continues in later turns is the exception: its slot is locked until it ends.
+ * A script that pauses and continues in later event-loop turns is the exception: its slot is locked
+ * until it ends.
  *
  * The response is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
  */
@@ -110,7 +111,10 @@ export class AtomicRequests {
     })
   }
 
-  /** Locks the slot until the rest of a request has run, and then waits for replicas and disk. */
+  /**
+   * Locks the slot until a paused request has ended (`rest`), and then waits for replicas and the
+   * disk.
+   */
   finishLater(
     rest: Promise<void>,
     slot: number,
@@ -123,7 +127,8 @@ export class AtomicRequests {
     ownership.lockSlots([slot])
     void rest.then(() => {
       ownership.unlockSlots([slot])
-      // The waiting requests come first, because the client's next one may lock the slot again.
+      // Execute the waiting requests before responding, because the client's next request may lock
+      // the slot again.
       this.#router.retryQueued()
       this.#executor.confirmEarlierWrites(slot, ack, diskChanges, confirmMs, done)
     })

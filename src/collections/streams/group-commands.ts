@@ -102,13 +102,14 @@ export const ClaimOption = flags('ClaimOption', {
 /** `ClaimIdle` looks at this many pending entries for each one of its limit, as in Redis. */
 const ATTEMPTS_PER_CLAIM = 10
 /**
- * Larger limits of reads and of `ClaimIdle` have the same effect. Higher: longer pauses of the
- * primary and its replicas, by about 30 ms for each thousand.
+ * The most entries that one read or `ClaimIdle` delivers, whatever its COUNT. Higher: longer pauses
+ * of the primary and its replicas, by about 30 ms for each thousand entries.
  */
 const MAX_DELIVERIES = 5000
 /**
- * A read that finds nothing records its attempt only if the last one is at least this old. Higher:
- * fewer writes by consumers that poll, and their idle times are too long by up to this much.
+ * A read that finds no entries updates the consumer's seen time only if that time is at least this
+ * old. Higher: consumers that poll cause fewer writes, but their idle times are too long by up to
+ * this much.
  */
 const SEEN_PRECISION_MS = 50
 
@@ -198,7 +199,10 @@ function saved(call: Call): null {
   return null
 }
 
-/** Delivers fewer entries if memory is short, because only consumers can empty a full queue. */
+/**
+ * Delivers new entries to a consumer. If memory is short, the read is repeated with half the limit
+ * instead of failing, because only consumers can empty a full queue.
+ */
 function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args, collection } = call
   const name = args.bytes()

@@ -6,8 +6,8 @@ import type { RespServerState } from './session/session.ts'
 export interface CommandContext extends DispatcherContext {
   readonly server: RespServerState
   /**
-   * HTTP clients whose command waits for the end of CLIENT PAUSE or for subscribers. They are
-   * removed and told to proceed when the wait ends.
+   * HTTP clients whose command waits for the end of CLIENT PAUSE or of a subscriber handover. When
+   * the wait ends, the server calls their `proceed` and empties the set.
    */
   readonly paused: Set<Pick<Output, 'proceed'>>
 }

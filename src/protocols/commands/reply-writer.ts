@@ -50,7 +50,10 @@ const UNDERSCORE = 0x5f
 const COPY_BYTES = 32
 /** Bytes for a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
-/** No writer has a larger buffer of its own, so a larger one is from the buffer pool. */
+/**
+ * `adopt` copies up to this many bytes. A writer's own buffer is never larger, so a larger buffer
+ * comes from the buffer pool.
+ */
 const MAX_COPIED_BYTES = 64 * 1024
 const MAX_ERROR_BYTES = 4096
 
@@ -240,8 +243,9 @@ export class ReplyWriter {
   }
 
   /**
-   * Same as `raw` for `buffer[0, end)`, which another writer has left to its sink. A large buffer
-   * goes on to the sink of this writer without a copy, so the caller must not use it afterwards.
+   * Same as `raw` for `buffer[0, end)`, a buffer that another writer has handed over. A large
+   * buffer goes on to the sink of this writer without a copy, so the caller must not use it
+   * afterwards.
    */
   adopt(buffer: Buffer, end: number): void {
     if (end <= MAX_COPIED_BYTES) {

@@ -24,7 +24,10 @@ import type { FaultBarrier } from '../requests/fault-barrier.ts'
 import { UserCache } from '../requests/user-cache.ts'
 import { certificateName } from './client-tls.ts'
 
-/** For requests that contain Redis commands: the client logs in, and each command is checked. */
+/**
+ * The permission of a request that contains Redis commands: the client must log in, and each
+ * command is checked separately.
+ */
 export const EACH_COMMAND = 'each command'
 
 /** The Redis command that a user must be allowed to run for a request. */

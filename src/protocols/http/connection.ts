@@ -78,7 +78,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
   readonly account: ClientAccount
-  /** Reserves client memory for the current response if that response is large. */
+  /** Reserves client memory for a large response, or for the pairs of a large `POST /set`. */
   readonly room: Room
   /**
    * The client's `User-Agent` and its number of requests, for the list of clients in `GET /top`.
@@ -90,7 +90,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   onAbort: (() => void) | null = null
   /** Called when `gone` or `isClosed` has become true. */
   onGone: () => void = () => {}
-  /** Memory that the handler holds for the current request and for its response. */
+  /** The bytes that the handler holds for the current request and for its response. */
   heldInputBytes = 0
   heldOutputBytes = 0
   /**
@@ -529,7 +529,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.reportMemory()
   }
 
-  /** Updates the account of the connection, which may close it. */
+  /**
+   * Reports the memory of this connection to its account, which closes the connection if it is over
+   * a limit.
+   */
   reportMemory(): void {
     if (this.account.isClosed) return
     const headBytes = this.#state === 'head' ? this.#parser.requestBytes : 0

@@ -30,7 +30,10 @@ export function errorBody(error: CacheError): Buffer {
   return error === KEY_NOT_FOUND ? NOT_FOUND_BODY : Buffer.from(`{"error":${errorObject(error)}}`)
 }
 
-/** For the routes of Redis commands, whose clients expect the text of a Redis error. */
+/**
+ * Returns the error body for the routes of Redis commands, whose clients expect the text of a Redis
+ * error.
+ */
 export function commandErrorBody({ row, message }: CacheError): Buffer {
   return Buffer.from(JSON.stringify({ error: `${row.resp} ${message}` }))
 }

@@ -183,14 +183,18 @@ export class Exchange implements Requester {
     return this.path.slice(this.#served.prefix.length)
   }
 
-  /** For a route that accounts for its own memory. It must still respond through the exchange. */
+  /**
+   * The connection, for a route that reports its own memory. The route must still respond through
+   * the exchange.
+   */
   get connection(): HttpConnection {
     return this.#connection
   }
 
   /**
    * The user for Redis commands. Without configured users, only clients on this machine may
-   * administrate. A request for a public name may come from a proxy or a web page there.
+   * administrate. A request whose `Host` is a public name counts as remote, because it may come
+   * from a proxy or a web page on this machine.
    */
   get commandUser(): User {
     const { access } = this.context

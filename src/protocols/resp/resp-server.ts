@@ -244,7 +244,10 @@ export class RespServer {
     this.#clusterServer = this.#buildServer(this.#clusterContext, options.clusterTls)
   }
 
-  /** For the HTTP server, whose commands share scripts, settings and statistics with these. */
+  /**
+   * The context for Redis commands over HTTP, which share scripts, settings and statistics with
+   * RESP clients.
+   */
   get commands(): CommandContext {
     return this.#context
   }

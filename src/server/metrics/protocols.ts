@@ -43,7 +43,7 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/v1/ping',
   '/v1/readiness',
 ]
-/** Their commands are counted and timed as Redis commands. */
+/** The routes that execute Redis commands. Each command is counted and timed as a Redis command. */
 const COMMAND_ROUTES: readonly HttpRoute[] = ['/', '/pipeline', '/multi-exec']
 const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) =>
   name.toLowerCase(),

@@ -360,7 +360,7 @@ export class TransactionExecutor {
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
         action.writeReply(this.#reply, outcome, unitCommand.args, action.needsTime === true ? this.#cache.nowMs : 0)
-        // The outcome is a copy, and may hold a whole collection.
+        // Free the value at once: the outcome owns a copy, which may be a whole collection.
         if (outcomeBytes(outcome) > SMALL_RESULT_BYTES) garbage.discard((outcome.entry as Entry).value.buffer)
       }
     }

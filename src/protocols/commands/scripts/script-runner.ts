@@ -2,12 +2,12 @@
  * ScriptRunner: runs scripts for EVAL and EVALSHA.
  *
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
- * keys, and each `redis.call` returns at once. A script without keys may call commands on any
- * key, and each of its calls is a request of its own. In a database that is not sharded, every
- * script is an atomic request at the primary, on any key. One that lists keys may pause there,
+ * keys, and each `redis.call` returns at once. A script without keys may call commands on any key,
+ * and each of its calls is a request of its own. In a database that is not sharded, every script is
+ * an atomic request at the primary, on any key. A script that calls SCAN or KEYS may pause there,
  * while the other requests of these databases wait (`scripting/exclusive-script.ts`). In other
- * databases, SCAN needs all members. So a script with keys whose first command is SCAN begins again
- * like a script without keys.
+ * databases, SCAN needs all members. So a script with keys whose first command is SCAN is restarted
+ * and runs like a script without keys.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
@@ -67,7 +67,7 @@ interface Atomic {
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** True if the script runs at the primary of an unsharded database, so all keys are local. */
   readonly hasDatabase: boolean
-  /** The script has called a command. */
+  /** True once the script has called a command. */
   hasCalled: boolean
   /**
    * Set if the script may be attempted several times. Holds its deferred side effects, and the
@@ -133,7 +133,10 @@ const NOT_LOCAL =
   'declare it in KEYS, or add the database to the option unshardedDatabases'
 const WAITS =
   'ERR This Redis command waits for other members and is not allowed from script with keys or in an unsharded database'
-/** Ends an atomic script before it has had any effect. Only a transaction shows this error. */
+/**
+ * The error that ends an atomic script whose first command is SCAN, before it has had any effect.
+ * The script is then restarted in time slices, so clients see the error only in a transaction.
+ */
 const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
 const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
 /**
@@ -393,7 +396,8 @@ export class ScriptRunner implements Scripts {
     times: Buffer[] = [],
   ): Buffer {
     const call = this.#callOf({ session, readOnly, atomic: this.#atomicOf(session, input, unit, times) })
-    // A transaction executes SELECT after its unit.
+    // A transaction executes SELECT only after its atomic unit, so the session may still be in
+    // another database than the script.
     const { database } = session
     if (unit.database !== database) session.select(unit.database)
     try {
@@ -565,7 +569,10 @@ export class ScriptRunner implements Scripts {
   }
 }
 
-/** Only these scripts pay for a lock and a stack that can be suspended. */
+/**
+ * Whether a script may pause: it may call SCAN or KEYS, and its database is not sharded. Other
+ * scripts avoid the cost of a slot lock and of a stack that can be suspended.
+ */
 function mayPause({ script }: ScriptInput, database: number): boolean {
   return script.listsKeys && !isSharded(database)
 }

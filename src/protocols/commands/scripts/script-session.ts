@@ -7,6 +7,7 @@ import { type RespServerState, Session, type SessionControl } from '../session/s
 
 const nothing = (): void => {}
 
+/** The control of a session that has no RESP connection. */
 export const NO_CONNECTION: SessionControl = {
   room: null,
   multi: nothing,

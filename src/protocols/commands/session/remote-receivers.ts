@@ -39,8 +39,9 @@ interface Invalidation {
 
 interface Report {
   /**
-   * Names the link by its first client. A later link from the same member must not end the silence
-   * of an earlier one, whose last invalidations may be lost.
+   * Identifies the sending `Link` by the ID of its first client. Each link has its own silence
+   * timer, so that a new link from the same member cannot hide that an earlier one has lost
+   * invalidations.
    */
   readonly from: number
   /** The IDs of all connections at the addressed member to which the sender's clients redirect. */
@@ -82,7 +83,10 @@ export class RemoteReceivers {
   readonly #sessions: ReadonlyMap<number, TrackedSession>
   /** The links to the members that have receivers of this member's clients, by member name. */
   readonly #links = new Map<string, Link>()
-  /** By `Report.from`: runs until its next report. */
+  /**
+   * The silence timer of each sending link, by `Report.from`. If it fires before the link's next
+   * report, the receivers are told to drop all values.
+   */
   readonly #silences = new Map<number, Timer>()
 
   constructor(cache: Members, clock: Clock, sessions: ReadonlyMap<number, TrackedSession>) {

@@ -27,7 +27,7 @@ import { CommandReader } from './command-reader.ts'
 import { CommandResponse, type RequestKind } from './command-response.ts'
 import { connectionRefusalOf } from './connection-commands.ts'
 
-/** What a request chooses for all its commands. */
+/** The settings of one HTTP request, which apply to all its commands. */
 export interface RequestSettings {
   readonly user: User
   readonly database: number
@@ -59,11 +59,11 @@ export class CommandClient implements Output {
   readonly #response: CommandResponse
   readonly #timeSlice: TimeSlice
   #state: State = 'idle'
-  /** The command in `source` has been read, and has to wait. */
+  /** True if the current command of `source` has been read, but could not begin yet. */
   #commandWaiting = false
   #working = false
   #scheduled = false
-  /** The time slice is over. Execution continues in the next event-loop turn. */
+  /** True if the time slice is over. Execution continues in the next event-loop turn. */
   #yielded = false
 
   constructor(context: CommandContext, exchange: Exchange) {
@@ -148,7 +148,7 @@ export class CommandClient implements Output {
     return this.#state !== 'idle' && this.#state !== 'closed'
   }
 
-  /** Executes as many commands as possible, and sends what is due. */
+  /** Executes as many commands as possible, and sends the replies that are ready. */
   readonly #work = (): void => {
     if (this.#working || !this.#isServing) return
     const { commandStats, server } = this.#context
@@ -171,7 +171,8 @@ export class CommandClient implements Output {
   #execute(): void {
     while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
       if (!this.#step()) {
-        // With no command in progress, the reason is a pause of all clients.
+        // If no command is in progress, the command waits for CLIENT PAUSE or a subscriber
+        // handover.
         if (this.#dispatcher.idle) this.#context.paused.add(this)
         return
       }
@@ -180,7 +181,9 @@ export class CommandClient implements Output {
     }
   }
 
-  /** Whether a further command has to begin. Changes the state after the last one of the body. */
+  /**
+   * Whether a further command has to begin. Advances `#state` after the last command of the body.
+   */
   #hasCommand(): boolean {
     if (this.source.remaining === 0 && !this.#commandWaiting) {
       if (this.#state === 'commands') this.#state = 'replies'
@@ -253,7 +256,10 @@ export class CommandClient implements Output {
     connection.reportMemory()
   }
 
-  /** A client that has only closed its side still gets its response. */
+  /**
+   * Handles the end of the client's input or of its connection. A client that has only half-closed
+   * the connection still gets its response.
+   */
   #onGone(): void {
     this.#session.gone = true
     if (!this.#connection.isClosed) return

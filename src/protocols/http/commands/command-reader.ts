@@ -17,11 +17,11 @@ const FIRST_OF_NULL = 0x6e
 const NO_INPUT = new JsonScanner(NO_BYTES)
 
 export class CommandReader {
-  /** The command that `next` has found. The owner may replace the object between two calls. */
+  /** The command that `next` has read. The caller may replace the object between two calls. */
   args = new Arguments()
-  /** The error reply if that command must not be executed. */
+  /** The error reply if the command in `args` must not be executed. */
   refusal: string | null = null
-  /** Commands that `next` has not found yet. */
+  /** The number of commands that `next` has not read yet. */
   remaining = 0
   readonly #maxArgumentBytes: number
   #body = NO_BYTES
@@ -78,7 +78,7 @@ export class CommandReader {
     args.rebase(Buffer.from(this.#body.subarray(start, args.end(args.count - 1))), start)
   }
 
-  /** Returns an error reply if the next value cannot be an argument. */
+  /** Adds the next JSON value to `args`. Returns an error reply if it cannot be an argument. */
   #readArgument(): string | null {
     const scanner = this.#scanner
     const first = scanner.peek()
@@ -103,7 +103,7 @@ export class CommandReader {
   }
 }
 
-/** Checks the syntax of a body. */
+/** Checks the syntax of a body, and returns the number of its commands. */
 function countCommands(scanner: JsonScanner, isList: boolean): number {
   let count = 0
   if (isList) scanner.expect(OPEN_BRACKET, 'an array of commands')

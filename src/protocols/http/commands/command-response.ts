@@ -24,7 +24,10 @@ const SLAB_BYTES = 1024
 const MAX_KEPT_BYTES = 4096
 const LF = 0x0a
 
-/** Shared by all responses: it is filled and sent within one call. */
+/**
+ * The JSON of one part. All responses share this writer, because a part is encoded and sent within
+ * one call.
+ */
 const part = new ByteWriter()
 
 export class CommandResponse implements ReplySink {
@@ -40,7 +43,7 @@ export class CommandResponse implements ReplySink {
   #kind: RequestKind = 'command'
   #isBase64 = false
   #stream: ResponseStream | null = null
-  /** The socket has not accepted the last part yet. */
+  /** True until the socket has accepted the last part. */
   #isSending = false
 
   /** `proceed` is called when `send` can continue. */
@@ -56,12 +59,12 @@ export class CommandResponse implements ReplySink {
     this.#isBase64 = isBase64
   }
 
-  /** Memory of the replies. */
+  /** The bytes of the buffered replies. */
   get bytes(): number {
     return this.#replies.length + this.writer.length
   }
 
-  /** No command may begin until the client has read more. */
+  /** True if no command may begin until the client has read more (backpressure). */
   get isFull(): boolean {
     return this.#isSending || this.bytes >= PART_BYTES
   }
@@ -102,12 +105,12 @@ export class CommandResponse implements ReplySink {
     return isLast
   }
 
-  /** Returns the status. */
+  /** Opens the encoder for the first part of the response, and returns the HTTP status. */
   #begin(): number {
     const { buffer } = this.#replies
     const hasFailed = this.#kind !== 'pipeline' && isErrorReply(buffer)
     this.#encoder.open(this.#kind !== 'command' && !hasFailed, this.#isBase64)
-    // The elements of the reply to EXEC are the replies of the response.
+    // Skip the array header of the reply to EXEC, because its elements are the replies to send.
     if (this.#kind === 'transaction' && !hasFailed) this.#sentTo = buffer.indexOf(LF) + 1
     if (!hasFailed) return 200
     // A script may have written before its error, so a proxy must not repeat the request.
@@ -118,7 +121,8 @@ export class CommandResponse implements ReplySink {
     const exchange = this.#exchange
     const { connection } = exchange
     connection.heldOutputBytes = this.#replies.length
-    // The replies have had room, so their longer JSON must not be a reason to close the connection.
+    // Memory was reserved for the replies in RESP. Count their longer JSON as reserved too, so that
+    // it is no reason to close the connection.
     if (part.length > SMALL_RESULT_BYTES) connection.room.collected(part.length)
     if (isLast && this.#stream === null) {
       exchange.send(status, JSON_TYPE, part.view())

@@ -29,7 +29,10 @@ export function connectionRefusalOf(command: ResolvedCommand, args: Arguments): 
   return advice === null ? null : `ERR '${command.name}' needs a connection and is not available over HTTP: ${advice}`
 }
 
-/** XREAD and XREADGROUP block only with an option. Invalid arguments get their usual error. */
+/**
+ * Whether a command would block. XREAD and XREADGROUP block only with the option BLOCK. Invalid
+ * arguments count as not blocking, so that they get their usual error.
+ */
 function blocks(command: ResolvedCommand, args: Arguments): boolean {
   const { action, row } = command
   if (!row.flags.includes('blocking') || !command.accepts(args.count)) return false

@@ -25,7 +25,10 @@ import {
 /** Maximum number of pairs in a body. */
 export const MAX_PAIRS = 100_000
 
-/** Memory that a pair uses while its request runs: many times the smallest pair in a body. */
+/**
+ * Bytes of heap that a parsed pair uses during its request. That is many times the text of the
+ * smallest pair.
+ */
 const PAIR_BYTES = 450
 
 /** Maximum number of keys in the array that `POST /get` and `POST /delete` receive. */

@@ -88,7 +88,7 @@ export interface RouteParts {
    * checks the permissions of the user.
    */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
-  /** For the routes of Redis commands. */
+  /** The state that the routes of Redis commands share with the RESP server. */
   readonly commands: CommandContext
   readonly leases: Pick<LeaseReads, 'read'>
   readonly watches: Pick<KeyWatches, 'start'>

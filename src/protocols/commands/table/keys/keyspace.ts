@@ -27,8 +27,8 @@ const MAX_DRAWS = 20
 /** A higher COUNT of SCAN is reduced to this value. */
 const MAX_COUNT = 10_000
 /**
- * In a script, a lower COUNT is raised to this value. Each page costs a round trip to all members,
- * and a script reads page after page.
+ * In a script, a lower COUNT of SCAN is raised to this value. Each page costs a round trip to all
+ * members, and a script reads page after page.
  */
 const MIN_COUNT_IN_SCRIPTS = 1000
 
