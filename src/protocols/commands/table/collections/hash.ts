@@ -205,7 +205,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     summary:
       'Returns a page of fields and values, and the next cursor. A field that exists during the whole scan is returned at least once.',
     since: '2.8.0',
-    complexity: 'O(1) for a call, O(N) for all.',
+    complexity: 'O(1) for a call, O(N) for a complete scan.',
     syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     action: scanAction(HashCommand.Scan),
   },

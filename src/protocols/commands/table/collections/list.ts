@@ -224,7 +224,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     group: 'list',
     summary: 'Inserts an element before or after another one. Returns the length, or -1 if there is no such element.',
     since: '2.2.0',
-    complexity: 'O(N) with the number of elements before it.',
+    complexity: 'O(N) with the number of elements before the pivot.',
     syntax: 'key <BEFORE | AFTER> pivot element',
     action: collectionAction(
       ListCommand.Insert,

@@ -126,7 +126,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     summary:
       'Returns a page of members and the next cursor. A member that exists during the whole scan is returned at least once.',
     since: '2.8.0',
-    complexity: 'O(1) for a call, O(N) for all.',
+    complexity: 'O(1) for a call, O(N) for a complete scan.',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',
     action: scanAction(SetCommand.Scan),
   },

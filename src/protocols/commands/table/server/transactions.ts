@@ -47,7 +47,7 @@ export const TRANSACTION_COMMANDS: readonly CommandRow[] = [
     group: 'transactions',
     summary: 'Executes the queued commands, unless a watched key has changed.',
     since: '1.2.0',
-    complexity: 'That of the queued commands.',
+    complexity: 'The sum of the queued commands.',
     syntax: '',
     action: {
       kind: 'direct',

@@ -158,7 +158,7 @@ export const XINFO: CommandRow = containerRow('XINFO', 'stream', '5.0.0', 'Conta
     name: 'STREAM',
     arity: -3,
     summary: 'Describes a stream. FULL adds its entries, groups, consumers and pending entries.',
-    complexity: 'O(log N), and with FULL for each returned item.',
+    complexity: 'O(log N). With FULL, O(log N) for each returned item.',
     syntax: 'key [FULL [COUNT count]]',
     action: { kind: 'atomic', run: describeStream },
   },
