@@ -23,8 +23,9 @@ export type {
 export { MAKE_ROOM_BYTES } from './store.ts'
 
 /**
- * Returns an empty store. `random` provides the key of the hash function and the samples for
- * eviction. The same random numbers and calls give the same store.
+ * Returns an empty store. `random` provides the secret key of the hash function and the samples for
+ * eviction. The store is deterministic: the same random numbers and the same calls lead to the same
+ * state.
  */
 export function createStore(options: StoreOptions, random: Random): Store {
   return new SlabStore(options, random)

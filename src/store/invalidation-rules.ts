@@ -1,9 +1,10 @@
 /**
- * The invalidation rules of a store: a stamp for each database, and a limited number of prefixes.
+ * The invalidation rules of a store: the stamp (timestamp) of the last flush of each database, and
+ * the stamps of a limited number of invalidated key prefixes.
  *
- * An entry that was written at or before the stamp of a rule for its key is invisible, and is not
- * accepted any more. New versions are above all rules (`highest`), so one comparison is enough for
- * a recent value.
+ * An entry that was written at or before the stamp of a rule for its key is invisible, and the
+ * store no longer accepts it. New writes get stamps above those of all rules, so for a recent entry
+ * one comparison with the highest rule is enough.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -21,7 +22,7 @@ export class InvalidationRules implements Rules {
   readonly prefixes: PrefixRules = new PrefixRules()
   highest: Stamp = ZERO_STAMP
   readonly #flushes = new Array<Stamp>(DATABASE_NUMBERS).fill(NO_FLUSH)
-  /** The milliseconds of `highest`, or -1 without rules. */
+  /** The time of the newest rule in ms since 1970, or -1 if there are no rules. */
   #highestMs = -1
 
   get isFull(): boolean {
@@ -43,7 +44,7 @@ export class InvalidationRules implements Rules {
     return rule !== null && isAtOrBelow(ms, counter, rule)
   }
 
-  /** Whether the last flush of a database covers an entry with this stamp. */
+  /** Whether an entry with this stamp was written at or before the last flush of its database. */
   flushes(database: number, ms: number, counter: number): boolean {
     return isAtOrBelow(ms, counter, this.#flushes[database] as Stamp)
   }
@@ -75,8 +76,9 @@ export class InvalidationRules implements Rules {
   }
 
   /**
-   * Forgets the prefix rules with stamps up to `oldMs`. While there are too many rules, also
-   * forgets the oldest ones with stamps up to `spreadMs`.
+   * Forgets the prefix rules that were created at or before `oldMs`. While there are still too many
+   * rules, also forgets the oldest remaining ones, but none created after `spreadMs`, because those
+   * may not have reached all members yet.
    */
   forget(oldMs: number, spreadMs: number): void {
     let left = this.prefixes.size

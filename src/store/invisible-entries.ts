@@ -1,11 +1,12 @@
 /**
- * Invisible entries: finds the entries that a new rule has made invisible, so that the store can
- * remove them in small steps.
+ * Invisible entries: finds the entries that a new invalidation rule has hidden, so that the store
+ * can remove them in small steps.
  *
- * The sorted index finds them by their prefix. Without that index, all entries are examined.
- * Meanwhile, `Indexes.invisible` has the prefix, and reads compare its entries with the rules. A
- * slot whose digest is needed is cleaned first, because other members may have removed more or
- * fewer entries.
+ * The sorted index finds them by their prefix. Without that index, all entries are examined. Until
+ * the removal is complete, the prefix is listed in `Indexes.invisible`, and reads check entries
+ * with that prefix against the rules. Before the digest of a slot is compared with another
+ * member's, the slot's hidden entries are removed, because the two members may be at different
+ * points of the removal.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -22,14 +23,14 @@ const MIN_STEPS = 256
 export class InvisibleEntries {
   readonly #indexes: Indexes
   /**
-   * The key at which the scan of the first prefix in `Indexes.invisible` continues. `null` before
-   * that scan starts.
+   * The key at which the scan for hidden entries continues, within the oldest prefix that still
+   * needs cleaning. `null` before that scan starts.
    */
   #from: Buffer | null = null
   readonly #cursor: TableCursor
   /**
-   * The number of prefixes in `Indexes.invisible` that the current pass over all entries cleans up.
-   * 0 if no pass is in progress.
+   * How many of the invalidated prefixes were waiting when the current pass over all entries began.
+   * These are clean when the pass ends. 0 if no pass is in progress.
    */
   #passPrefixes = 0
   /** For each slot, 1 if its invisible entries were removed after the last rule was added. */
@@ -118,8 +119,9 @@ export class InvisibleEntries {
 }
 
 /**
- * Returns the prefix of all stored keys of a database. For database 0 it is empty, and so also
- * matches other databases, which the rule itself leaves alone.
+ * Returns the prefix of all stored keys of a database. The prefix of database 0 is empty, so it
+ * also matches the keys of other databases. That is harmless, because each entry is checked against
+ * the invalidation rules before it is removed.
  */
 export function prefixOfDatabase(database: number): Buffer {
   return database === 0 ? NO_BYTES : Buffer.of(0, database)

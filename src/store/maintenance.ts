@@ -17,7 +17,7 @@ const STEPS = 50
 export interface MaintenanceParts {
   readonly clock: Clock
   readonly store: Pick<Store, 'sweep'>
-  /** The time that decides about expiry. */
+  /** Returns the current time in ms since 1970, with which expiry times are compared. */
   readonly nowMs: () => number
   readonly mayDrop: (slot: number, reason: DropReason) => boolean
 }

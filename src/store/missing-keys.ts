@@ -1,13 +1,15 @@
 /**
- * Missing keys: versions for keys that have no value, so that WATCH notices a value that came and
- * went. Expiry, eviction, invalidation and the purge of a tombstone leave nothing in the store.
+ * Missing keys: gives versions to keys that have no value, so that WATCH notices if such a key gets
+ * a value and loses it again. The store alone cannot tell, because expiry, eviction, invalidation
+ * and the purge of a tombstone leave no trace.
  *
- * The primary gives a missing key a version when a client watches it. The next value of the key
- * ends this version. So does a new term of the slot, because another member may have had a value
- * in between. A version that is forgotten never returns, so an error can only abort a transaction.
+ * The primary gives a missing key a version when a client watches it. The version is dropped when
+ * the key gets a value. It also becomes invalid when the slot starts a new term, because another
+ * primary may have stored a value in between. A dropped version is never given out again, so
+ * dropping one needlessly can only abort a transaction.
  *
- * Only the hash of a key is kept. The versions are in two generations. When the young one is full,
- * it replaces the old one.
+ * Only the hash of a key is kept. The versions are in two generations. When the young generation is
+ * full, it replaces the old one.
  */
 import { compareStamps, type Stamp, type Version, ZERO_STAMP } from '../model/version.ts'
 import { KEPT_MISSING_KEYS } from './options.ts'
@@ -22,8 +24,8 @@ export class MissingKeys {
   isUnused = true
   readonly #hashOf: (key: Buffer) => number
   /**
-   * The newer generation of versions, by the hash of the key. The hash is a signed integer, which
-   * V8 does not allocate on the heap.
+   * The more recently watched missing keys, by the hash of the key. Hashes are converted to signed
+   * 32-bit integers, because V8 stores those without a heap allocation.
    */
   #young = new Map<number, Missing>()
   #old = new Map<number, Missing>()
@@ -33,8 +35,8 @@ export class MissingKeys {
   }
 
   /**
-   * Returns the version that `watch` gave a key, or `null` if the key has had a value or its slot a
-   * new term since then.
+   * Returns the version that `watch` gave a missing key. Returns `null` if the key has had a value
+   * since then, or if its slot has started a new term.
    */
   versionOf(key: Buffer, term: Stamp | null): Version | null {
     return this.#versionAt(this.#hashOf(key) | 0, term)
@@ -46,8 +48,8 @@ export class MissingKeys {
   }
 
   /**
-   * Returns the version of a key that has no value. If the key has no version yet, it gets the one
-   * in `unused`.
+   * Returns the version of a key that has no value. If the key has no version yet, it gets
+   * `unused`, which must be a version that was never given out before.
    */
   watch(key: Buffer, term: Stamp | null, unused: Version): Version {
     const hash = this.#hashOf(key) | 0
@@ -62,8 +64,8 @@ export class MissingKeys {
   }
 
   /**
-   * Ends the version of the missing key with this hash, because the key gets a value. Allocates
-   * nothing.
+   * Drops the version that WATCH gave the missing key with this hash, because the key now gets a
+   * value. Allocates nothing.
    */
   created(hash: number): void {
     this.#young.delete(hash | 0)

@@ -1,7 +1,8 @@
 /**
- * Newest stamps: the highest stamp of all entries, and the highest milliseconds of each slot and
- * database. A flush that covers every entry is therefore detected without examining any. After
- * another flush, only the slots with later writes are counted again.
+ * Newest stamps: tracks the highest stamp of all entries, and the time of the latest write in each
+ * slot and each database. The store can therefore tell, without examining any entry, that a flush
+ * covers all entries. If a flush leaves some entries, only the slots with writes after the flush
+ * need to be recounted.
  */
 
 import type { Entry } from '../model/entry.ts'
@@ -25,12 +26,15 @@ export class NewestStamps {
     this.#indexes = indexes
   }
 
-  /** The highest stored stamp of a version or of tags. `ZERO_STAMP` without entries. */
+  /**
+   * The highest stamp that was stored, either in the version of an entry or with its tags.
+   * `ZERO_STAMP` if the store is empty.
+   */
   get highest(): Stamp {
     return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
   }
 
-  /** Whether the flushes of their databases cover all stored entries. */
+  /** Whether every stored entry was written before the last flush of its database. */
   get areFlushed(): boolean {
     // An entry from the same millisecond as the flush may have a higher counter, so it does not
     // count as flushed.
@@ -67,7 +71,10 @@ export class NewestStamps {
     this.#raise(stamp.ms, stamp.counter)
   }
 
-  /** Loads what `note` needs for these requests into the processor's cache, all at once. */
+  /**
+   * Loads the latest write times of the slots that this batch writes to into the CPU cache, so that
+   * the later calls of `note` do not wait for memory one by one.
+   */
   prefetch({ count, slot, valueStart }: RequestBatch): void {
     let sum = 0
     for (let i = 0; i < count; i++) if (valueStart[i] !== NO_VALUE) sum += this.#msOf[slot[i] as number] as number

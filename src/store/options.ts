@@ -3,7 +3,7 @@
  * single data structure are in its file.
  */
 
-// Memory and eviction.
+// Settings for memory and eviction.
 
 /**
  * The reserve: the share of the memory that stays free, so that entries can be moved. Higher: fewer
@@ -11,43 +11,46 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
- * The headroom: a further share of the memory that a member with replicas keeps free, for writes
- * that several primaries send at the same time. Higher: fewer entries fit. Lower: more bursts
- * exceed the memory limit.
+ * The headroom: a share of the memory that a member with replicas keeps free in addition to the
+ * reserve, for writes that several primaries replicate to it at the same time. Higher: fewer
+ * entries fit. Lower: more bursts exceed the memory limit.
  */
 export const HEADROOM_SHARE = 1 / 32
 /**
- * While the memory limit is exceeded by this share of it, or by this many bytes, transactions and
- * scripts that may store values are refused. Lower: a full store is quicker to refuse the scripts
- * that would empty a queue. Higher: a full store no longer fits into the memory that recovery from
- * disk may use.
+ * Transactions and scripts that may store values are refused while the store exceeds its memory
+ * limit by this share of the limit, or by this many bytes. Lower: a full store sooner refuses even
+ * scripts that would free memory, such as one that drains a queue. Higher: the data of a full store
+ * may not fit into memory when it is recovered from disk.
  */
 export const OVERDRAWN_SHARE = 1 / 64
 export const OVERDRAWN_BYTES = 16 * 1024 * 1024
 /**
- * While this share of the memory is free, a large block is made by compaction, and not by evicting
- * adjacent entries. Lower: more entries are moved for a large value.
+ * While at least this share of the memory is free, space for a large value is made by moving
+ * entries (compaction), and not by evicting adjacent entries. Lower: more entries are moved for a
+ * large value.
  */
 export const ROOMY_SHARE = 1 / 16
 /**
- * If a member is the primary of less than this share of its entries, it makes large blocks by
- * compaction, and not by evicting adjacent entries. Higher: more entries are moved. Lower: more of
- * its hot keys are evicted while cold copies stay.
+ * If a member is the primary for less than this share of the entries that it stores, it makes space
+ * for a large value by moving entries, and not by evicting adjacent ones. Higher: more entries are
+ * moved. Lower: the member evicts more hot keys of its own slots, while cold entries replicated
+ * from other primaries stay.
  */
 export const FEW_OWN_SHARE = 1 / 8
 /**
  * If tombstones take more than this share of the memory, they are evicted before live entries.
- * Lower: a repeated write is more likely to undo a deletion.
+ * Lower: tombstones go sooner, so a retried old write is more likely to bring a deleted key back.
  */
 export const TOMBSTONE_SHARE = 0.05
 /**
- * Number of random entries of which the most evictable one is removed, at most 8. Higher: closer to
- * the exact order, and slower.
+ * Each eviction samples this many random entries and removes the most evictable one. Must be at
+ * most 8. Higher: closer to the exact eviction order, but slower.
  */
 export const EVICTION_SAMPLES = 8
 /**
- * The rank of an entry is its age to this power, divided by its hit density. Higher: closer to LRU.
- * Lower: fewer misses with stable traffic, but more than with LRU when the working set moves.
+ * The eviction rank of an entry is its idle time raised to this power, divided by its hit density.
+ * Higher: closer to LRU. Lower: fewer misses with stable traffic, but more misses than with LRU
+ * when the working set changes.
  */
 export const AGE_EXPONENT = 0.3
 /**
@@ -57,8 +60,8 @@ export const AGE_EXPONENT = 0.3
  */
 export const GRACE_SHARE = 0.28
 /**
- * An access counts as a reuse only if the entry was idle for at least this share of the idle time
- * of recent victims. So a burst of reads counts once.
+ * An access raises an entry's reuse count only if the entry was idle for at least this share of the
+ * average idle time of recently evicted entries. So a burst of reads counts only once.
  */
 export const BURST_SHARE = 0.05
 /**
@@ -67,8 +70,9 @@ export const BURST_SHARE = 0.05
  */
 export const GHOST_SHARE = 1 / 512
 /**
- * The memory is divided into at least `SEGMENTS` segments, as far as the two size limits allow.
- * More segments: a small store grows in smaller steps, and more values need a segment of their own.
+ * The memory is divided into at least `SEGMENTS` segments, unless that would make a segment smaller
+ * than the minimum size below. With more segments, a small store grows in smaller steps, and more
+ * values need a segment of their own.
  */
 export const SEGMENTS = 64
 export const MIN_SEGMENT_BYTES = 64 * 1024
@@ -87,32 +91,34 @@ export const REMOVED_SHARE = 1 / 1024
 export const EPOCH_SHARE = 1 / 8
 export const MAX_EPOCH_MS = 240_000
 
-// The size advisor, which estimates the misses with more memory.
+// Settings for the size advisor, which estimates how many misses a larger store would have.
 
 /**
- * The number of evicted keys that the size advisor samples for each multiple of the store's memory.
+ * The size advisor remembers a sample of the evicted keys. The sample has about this many keys for
+ * each amount of evicted data that equals the store's memory.
  */
 export const ADVICE_KEYS = 500
 /**
- * Earlier reads lose half of their weight after so many sampled misses, and after at least this
- * time. Higher: less noise, but the advice follows a change of the traffic later.
+ * The size advisor halves its counts of hits and misses once it has sampled this many misses and at
+ * least this time has passed. Higher: less noise, but the advice is slower to follow a change in
+ * the traffic.
  */
 export const ADVICE_MISSES = 2000
 export const ADVICE_PERIOD_MS = 300_000
 
-// Background work.
+// Settings for background work.
 
 /**
- * If a collection will soon grow by at least this many bytes, the store clears the memory in
- * advance, and keeps it for this time. Higher size: the command that copies the collection has to
- * evict or move more entries.
+ * If a collection will soon be copied to a block that is at least this many bytes larger, the store
+ * frees that block in advance, and holds it for this time. With a higher size, more commands that
+ * trigger such a copy must first evict or move entries themselves.
  */
 export const EXPECTED_FROM_BYTES = 64 * 1024
 export const EXPECTED_MS = 10_000
 /**
- * A command that extends a collection does one step of clearing memory in advance for each this
- * many bytes of the command. Higher: more work is left for the command that copies the collection.
- * Lower: the other commands take longer.
+ * A growing collection will need a larger block, and each command that extends it helps to free
+ * that block in advance: one step of work per this many bytes of the command. Higher: more work is
+ * left for the command that finally needs the block. Lower: the commands before it take longer.
  */
 export const GROWTH_BYTES_PER_STEP = 12
 
@@ -124,21 +130,23 @@ export const SWEEP_INTERVAL_MS = 100
 /** The longest time that requests wait for a sweep. Higher: less overhead, longer waits. */
 export const SWEEP_SLICE_MS = 2
 
-// Searches.
+// Settings for searches by prefix and suffix.
 
 /**
- * A search index is dropped after this time without a use. Higher: new keys stay slower for longer
- * after a search. Lower: rare searches wait for their index more often.
+ * A search index is dropped after this time without a use. Higher: after a search, inserts pay for
+ * updating the index for longer. Lower: infrequent searches more often wait for the index to be
+ * rebuilt.
  */
 export const UNUSED_INDEX_MS = 3_600_000
 /** Number of entries that one step adds to a search index, which takes about 1 ms. */
 export const INDEX_STEPS = 512
 
-// Invalidations.
+// Settings for invalidation rules.
 
 /**
- * Above `KEPT_PREFIX_RULES` invalidation rules for prefixes, the oldest are forgotten early. At
- * `MAX_PREFIX_RULES`, clients cannot invalidate further prefixes. Higher: larger routing tables.
+ * With more than `KEPT_PREFIX_RULES` invalidation rules for prefixes, the oldest are forgotten
+ * early. At `MAX_PREFIX_RULES`, clients cannot invalidate further prefixes. Higher: the routing
+ * tables, which carry these rules, get larger.
  */
 export const KEPT_PREFIX_RULES = 1000
 export const MAX_PREFIX_RULES = 3000
@@ -149,11 +157,11 @@ export const MAX_PREFIX_RULES = 3000
 export const KEPT_TAG_RULES = 50_000
 export const MAX_TAG_RULES = 100_000
 
-// WATCH.
+// Settings for WATCH.
 
 /**
- * The version of a missing key is kept until at least this many others were watched. Higher: more
- * memory on the heap. Lower: a slow transaction is aborted although its watched key has not
- * changed.
+ * WATCH gives a version to a key that does not exist. That version is kept until at least this many
+ * other missing keys have been watched. Higher: more memory on the heap. Lower: a slow transaction
+ * may be aborted although its watched key has not changed.
  */
 export const KEPT_MISSING_KEYS = 30_000

@@ -1,9 +1,10 @@
 /**
- * Prefix rules: finds the rules for a key among up to some thousand prefixes.
+ * Prefix rules: finds the invalidation rules whose prefix matches a key, among up to a few thousand
+ * rules.
  *
- * The rules are in a hash table. A key is looked up once for each length that occurs, with a hash
- * (FNV-1a) that continues from the shorter prefix to the longer one. That takes about 10 ns for
- * each length, and allocates nothing.
+ * The rules are in a hash table by prefix. For each prefix length that occurs, the key's prefix of
+ * that length is looked up. The hash (FNV-1a) is computed incrementally from one length to the
+ * next. That takes about 10 ns for each length, and allocates nothing.
  */
 import { type Bytes, startsWith } from '../lib/bytes.ts'
 import type { PrefixRule } from '../model/invalidation-rule.ts'

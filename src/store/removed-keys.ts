@@ -1,10 +1,10 @@
 /**
- * Removed keys: when and why keys were removed without a request of a client, and deletions whose
- * tombstone is gone. `EXPLAIN` asks for them.
+ * Removed keys: records when and why keys were removed, so that `EXPLAIN` can report it. It covers
+ * removals that no client requested, and deletions whose tombstone is gone.
  *
  * Only a fingerprint of each key is kept, in buckets of eight. If a bucket is full, its oldest
- * record is replaced. So a bucket has all keys that were removed after its oldest record. Two keys
- * rarely have the same fingerprint, and then only the explanation is wrong.
+ * record is replaced. So a bucket is complete back to the time of its oldest record. In the rare
+ * case that two keys have the same fingerprint, the only harm is a wrong explanation.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -12,7 +12,7 @@ import type { Removal } from '../model/removal-reason.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
 import { REMOVED_SHARE } from './options.ts'
 
-/** The reasons that concern a single key. */
+/** The reasons for a removal that are recorded key by key, unlike a flush or the loss of a slot. */
 const REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'conflict'] as const
 const REASON_CODES = 8
 
@@ -35,7 +35,7 @@ export class RemovedKeys {
    */
   readonly #words: Uint32Array
 
-  /** `nowMs` is the time from which on the caller adds every removal. */
+  /** `nowMs` is the start of the recording. The caller must report every later removal to `add`. */
   constructor(maxMemoryBytes: number, nowMs: number) {
     const buckets = Math.floor((maxMemoryBytes * REMOVED_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
     this.#sinceMs = nowMs

@@ -90,8 +90,8 @@ const FIRST_NODES_BYTES = 8 * 1024
 const DIRECTORY_SHARE = 1 / 73
 
 /**
- * `#isOutside` does not cache longer buffers, because the reference would keep them from being
- * garbage collected.
+ * The store caches the last buffers that it found to be outside the arena, but only up to this
+ * length. The cached reference would keep a longer buffer from being garbage collected.
  */
 const MAX_OUTSIDER_BYTES = 64 * 1024
 
@@ -128,7 +128,10 @@ export class SlabStore implements Store {
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /** The number of the tag rule that is being applied to the entries in the tag index. */
   #tagRule = 0
-  /** The last two buffers that were found to be outside the arena, often of a key and a value. */
+  /**
+   * A cache of the last two buffers that were found to be outside the arena. There are two because
+   * a write often has its key and its value in different buffers.
+   */
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
   readonly #agedMs: (nowMs: number, ageMs: number) => number
@@ -144,11 +147,14 @@ export class SlabStore implements Store {
    * Incremented when entries may have been moved or removed, which invalidates all `EntryHandle`s.
    */
   #revision = 0
-  /** The slot and the hash at which `dropSlot` continues. */
+  /**
+   * The slot whose entries `dropSlot` was last removing, and the hash at which its next call
+   * continues.
+   */
   #droppedSlot = -1
   #droppedTo = 0
 
-  /** `random` provides the key of the hash function and the samples. */
+  /** `random` provides the secret key of the hash function and the samples for eviction. */
   constructor(options: StoreOptions, random: Random) {
     const { maxMemoryBytes } = options
     this.#onTagInvalidated = options.onTagInvalidated
@@ -325,8 +331,8 @@ export class SlabStore implements Store {
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
-    // A value that was changed in place needs no protective copy if the record can stay where it
-    // is.
+    // Bytes that lie in the arena are normally copied first, because the write may move them. A
+    // value that was changed in place skips that copy, as long as its record does not move.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)
     const mark =
@@ -366,8 +372,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Announces that a collection will grow, and clears some memory for it. Commands can arrive
-   * faster than sweeps make room, so each command does a part of that work.
+   * Tells the evictor that a collection will soon need a larger block, and frees part of that block
+   * now. Commands can fill the collection faster than background sweeps free memory, so each
+   * command does some of that work.
    */
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
     this.#evictor.expect(address, Math.ceil(growthBytes / GRANULE_BYTES), nowMs)
@@ -629,8 +636,8 @@ export class SlabStore implements Store {
       this.#droppedTo = hash
       return leaving.push(address) > 0
     }
-    // Continue after the buckets that the last call has emptied. If too few entries follow, start
-    // again at hash 0 to find those that were added meanwhile.
+    // Continue at the hash where the last call stopped, to skip the buckets that it has emptied. If
+    // too few entries follow, start again at hash 0 to find those that were added meanwhile.
     if (slot !== this.#droppedSlot) this.#droppedTo = 0
     this.#droppedSlot = slot
     tables.visit(slot, this.#droppedTo, gather)
@@ -678,7 +685,8 @@ export class SlabStore implements Store {
       this.#invisible.add(rule.prefix)
       this.#indexes.search.use(PREFIX_INDEX, nowMs)
     }
-    // Remove the first hidden entries now. Often there are no others for the sweeps.
+    // Remove a first batch of the invalidated entries right away. Often that is all of them, and
+    // nothing is left for the background sweeps.
     this.#removeHidden()
     this.#clearIfEmpty()
     return true
@@ -696,8 +704,8 @@ export class SlabStore implements Store {
     const added = rules.filter((rule) => tagRules.raise(rule, stampMs))
     if (added.length === 0) return
     this.log?.tagsInvalidated(added)
-    // Replaying the log on disk can add any number of rules. If there are too many, apply all of
-    // them now, so that old ones can be forgotten.
+    // Replaying the log from disk can add any number of tag rules. If there are too many, apply all
+    // of them to the entries now, because only an applied rule may be forgotten.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
     if (isOverfull) tagRules.forget(Number.NEGATIVE_INFINITY, stampMs)
@@ -708,8 +716,8 @@ export class SlabStore implements Store {
     const spreadMs = this.#agedMs(nowMs, MIN_RULE_MS)
     const { invisible, rules, tagRules } = this.#indexes
     tagRules.forget(oldMs, spreadMs)
-    // Keep the prefix rules while hidden entries wait for their removal, or these would become
-    // visible again.
+    // Keep the prefix rules until the entries that they hide are removed. Otherwise those entries
+    // would become visible again.
     if (invisible.length === 0) rules.forget(oldMs, spreadMs)
   }
 
@@ -790,7 +798,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Replaces the entry at `Evictor.pinned` by `entry`. Returns false if there is not enough memory.
+   * Replaces the stored entry that the evictor has pinned for this write by `entry`. Returns false
+   * if there is not enough memory.
    */
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
@@ -814,8 +823,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Writes a record. A value of at least `OWN_BUFFER_BYTES` needs no copy to a new buffer if it is
-   * already in the block's buffer, or if its buffer was given to the store.
+   * Writes an entry into a block. A very large value (`OWN_BUFFER_BYTES` or more) is not copied to
+   * another buffer if it is already in the block's buffer, or if the caller has handed its buffer
+   * over to the store. The value is then only shifted within its buffer.
    */
   #write(block: number, entry: Entry, writer: number): void {
     const { arena, records } = this.#indexes
@@ -833,8 +843,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Whether the store may take over the buffer of a value as a segment of `bytes`. The buffer must
-   * have been given away, and must waste little memory.
+   * Whether the store may use the buffer of a value as a memory segment of `bytes`, instead of
+   * copying the value. The caller must have handed the buffer over, and the buffer must not be much
+   * larger than the segment.
    */
   #mayAdopt(value: Buffer, bytes: number): boolean {
     const { byteLength } = value.buffer
@@ -843,9 +854,10 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the block for overwriting the pinned entry, which is in a shared segment: its own block
-   * or a new one, or 0 without enough memory. Only the growth must be free, because the reserve can
-   * hold both blocks during the write.
+   * Returns the block for the new version of an entry that shares its segment with others: the
+   * entry's current block or a new one. Returns 0 if there is not enough memory. Only the
+   * difference in size must be freed, because the reserve of free memory can hold both blocks
+   * during the write.
    */
   #blockFor(granules: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
@@ -863,9 +875,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the block for overwriting a pinned entry that has a segment of its own, or 0. The write
-   * releases that segment, so the new block may use its share of the limit. A smaller value is
-   * never refused.
+   * Returns the block for the new version of an entry that has a segment of its own, or 0 if there
+   * is not enough memory. The write releases the old segment, so the memory limit is raised by that
+   * segment's size during the allocation. A smaller value is never refused.
    */
   #blockForOwn(granules: number): number {
     const { arena } = this.#indexes
@@ -907,8 +919,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Applies pending invalidations to a found entry, and saves the result in `handle` for a
-   * following `apply`.
+   * Applies pending invalidations to the entry at the address `found`. Saves the resulting address
+   * in `handle`, so that a following `apply` need not look the key up again.
    */
   #forChange(found: number, hash: number, handle: EntryHandle | undefined): number {
     const address = this.#withoutInvisible(found)
@@ -937,8 +949,8 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Turns an entry whose tag was invalidated into an expired one without a value, in place. The
-   * space of its tags is enough for the expiry.
+   * Turns an entry whose tag was invalidated into an expired entry without a value, in place. The
+   * record always fits, because the dropped tags took more bytes than the added expiry.
    */
   #end(address: number): void {
     const { arena, records, writers } = this.#indexes
@@ -953,7 +965,10 @@ export class SlabStore implements Store {
     this.#onTagInvalidated?.(ended, slot)
   }
 
-  /** Examines some hundred entries that a rule may have hidden. Returns how many it removed. */
+  /**
+   * Examines a few hundred entries, and removes those that an invalidation rule has hidden. Returns
+   * how many it removed.
+   */
   readonly #removeHidden = (): number => {
     const hidden = this.#invisible.next(0)
     this.#removeAll(hidden)
@@ -983,8 +998,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the entry, or a copy if its bytes are in the arena, where the write could move or
-   * overwrite them. A value with a buffer of its own stays valid, and needs no copy.
+   * Returns the entry itself, or a copy if its bytes are in the arena, where the coming write could
+   * move or overwrite them. A very large value is not copied, because it has a separate buffer that
+   * the write leaves intact.
    */
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
@@ -994,8 +1010,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Whether a buffer is outside the arena. The check costs half as much as a write, so the last two
-   * such buffers are cached. That is safe because a buffer never changes its memory.
+   * Whether a buffer is outside the arena. The check costs half as much as a whole write, so the
+   * last two buffers found to be outside are cached. The cache cannot go stale, because a buffer
+   * always refers to the same memory.
    */
   #isOutside(bytes: Buffer): boolean {
     if (bytes === this.#outsider || bytes === this.#earlierOutsider) return true

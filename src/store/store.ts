@@ -31,7 +31,7 @@ import type { AccessEpochs } from './eviction/access-epochs.ts'
 import type { MissingKeys } from './missing-keys.ts'
 import type { TagRules } from './tag-rules.ts'
 
-/** Why an entry was removed without a newer version. */
+/** Why the store removed an entry on its own, without a write that replaced or deleted it. */
 export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
 
 /**
@@ -65,19 +65,20 @@ export interface StoreOptions {
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
-   * Returns the highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. It decides when
-   * invalidation rules are forgotten. Default: `nowMs - ageMs`, which is right for a clock that
-   * never steps.
+   * Returns the latest timestamp, in ms, that is certainly at least `ageMs` old at the time
+   * `nowMs`. The store uses it to decide when invalidation rules are forgotten. Default:
+   * `nowMs - ageMs`, which is right for a clock that never jumps.
    */
   readonly agedMs?: (nowMs: number, ageMs: number) => number
   /**
-   * Returns how far stamp time is ahead of the `nowMs` that callers pass (`model/hybrid-clock.ts`).
-   * Default: 0.
+   * Returns by how many ms the timestamps of new versions are ahead of the `nowMs` that callers
+   * pass (`model/hybrid-clock.ts`). Default: 0.
    */
   readonly leadMs?: () => number
   /**
-   * Called when an entry is evicted or expires, or a tombstone is collected. The store is changing,
-   * so the callback must not call it. The entry is valid during the call.
+   * Called when an entry is evicted or expires, or an old tombstone is removed. The callback must
+   * not call the store, which is in the middle of a change. The entry is valid only during the
+   * call.
    */
   readonly onDrop?: (entry: Entry, slot: number, reason: DropReason) => void
   /**
@@ -86,8 +87,9 @@ export interface StoreOptions {
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
   /**
-   * Called for a read that the other copies of the entry should learn of
-   * (`eviction/access-epochs.ts`), with the new access mark. The callback must not call the store.
+   * Called for a read that should be reported to the other members with a copy of the entry
+   * (`eviction/access-epochs.ts`). `accessMark` has the entry's new last-access time and reuse
+   * count. The callback must not call the store.
    */
   readonly onAccess?: (entry: Entry, slot: number, accessMark: number) => void
   /**
@@ -101,18 +103,28 @@ export interface StoreOptions {
 
 /** The statistics of a store. Fields that end in `Total` count since the start of the process. */
 export interface StoreStats {
-  /** Live entries, and expired ones that were not removed yet. Without tombstones. */
+  /**
+   * The number of entries, including expired ones that were not removed yet, but not tombstones.
+   */
   readonly entries: number
   readonly tombstones: number
   /** Entries with an expiry. */
   readonly expiring: number
-  /** `entries` and `expiring` of each database. */
+  /** For each database, its number of entries and how many of them have an expiry. */
   readonly databases: readonly { readonly entries: number; readonly expiring: number }[]
-  /** Memory of entries and indexes. It falls with each removal. */
+  /**
+   * The memory that entries and indexes use, in bytes. Free blocks do not count, so it falls with
+   * each removal.
+   */
   readonly bytes: number
-  /** The highest `bytes` of all calls of `stats`. Monitoring calls it at regular intervals. */
+  /**
+   * The highest memory use that any call of `stats` has seen. Monitoring calls `stats` at regular
+   * intervals.
+   */
   readonly peakBytes: number
-  /** `bytes`, and the free blocks that the store keeps for new entries. At most `maxBytes`. */
+  /**
+   * The used memory plus the free blocks that the store keeps for new entries. At most `maxBytes`.
+   */
   readonly allocatedBytes: number
   readonly maxBytes: number
   readonly evictedTotal: number
@@ -128,7 +140,10 @@ export interface SearchQuery {
   readonly after: Bytes | null
 }
 
-/** A sum over the entries of a slot (key, version, tombstone). Equal sets have equal digests. */
+/**
+ * A checksum over the key, version and tombstone flag of all entries of a slot. Two copies of a
+ * slot with the same entries have equal digests.
+ */
 export interface SlotDigest {
   readonly high: number
   readonly low: number
@@ -136,7 +151,7 @@ export interface SlotDigest {
 
 /** The memory use and access statistics of an entry. */
 export interface EntryInfo {
-  /** Memory including its part of the indexes. */
+  /** The memory of the entry in bytes, including its share of the indexes. */
   readonly bytes: number
   /** Time since the last access in ms, exact to 8 ms. */
   readonly idleMs: number
@@ -150,17 +165,26 @@ export interface EntryInfo {
 /** The table of invalidation rules. */
 export interface Rules extends Iterable<InvalidationRule> {
   /**
-   * Whether the table has so many prefixes that clients cannot invalidate another one for some
-   * seconds.
+   * Whether the table has reached its limit of prefix rules. Clients then cannot invalidate another
+   * prefix until old rules are forgotten, which takes some seconds.
    */
   readonly isFull: boolean
   /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
   readonly highest: Stamp
-  /** Whether an entry of the key `key[start, end)` with this stamp is invisible. */
+  /**
+   * Whether an invalidation rule hides an entry that has the key `key[start, end)` and was written
+   * with this stamp.
+   */
   covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean
-  /** The milliseconds of the last flush of a database. -1 without one. */
+  /**
+   * Returns the time of the last flush of a database in ms since 1970, or -1 if it was never
+   * flushed.
+   */
   databaseMs(database: number): number
-  /** The milliseconds of the latest rule for the key `key[start, end)`. 0 without one. */
+  /**
+   * Returns the time of the latest invalidation rule that matches the key `key[start, end)`, in ms
+   * since 1970, or 0 if no rule matches.
+   */
   latestMs(key: Bytes, start: number, end: number): number
 }
 
@@ -172,7 +196,10 @@ export interface Store {
    */
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
-  /** The access epochs. Only the first read of an entry in each epoch is passed to `onAccess`. */
+  /**
+   * The epochs into which time is divided to limit the reports of reads: only the first read of an
+   * entry in each epoch is passed to `onAccess`.
+   */
   readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith'>
 
   /** Counts an access to an entry, for a read that another member's copy has served. O(1). */
@@ -183,7 +210,7 @@ export interface Store {
    */
   setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
 
-  /** Samplers of the keys that `get` and `getAt` have found, and have not found. */
+  /** Samples of the keys of recent reads: one for the hits and one for the misses. */
   readonly hits: KeySampler
   readonly misses: KeySampler
 
@@ -203,8 +230,8 @@ export interface Store {
   peekAt(batch: RequestBatch, i: number, into: Entry, handle: EntryHandle): boolean
 
   /**
-   * Like `peekAt`, but reads only the stamp of the stored entry, into `handle`, for a following
-   * `apply`. O(1).
+   * Looks up request `i` of a batch like `peekAt`, but does not decode the entry. Only its position
+   * and stamp are saved in `handle`, for a following `apply`. O(1).
    */
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
 
@@ -217,9 +244,10 @@ export interface Store {
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 
   /**
-   * Makes room for an entry of `bytes` (key and value), which is applied next. A large entry can
-   * evict thousands of small ones. Takes about `maxSteps` steps of O(log n), and returns false if
-   * there is more to do. `apply` does the rest at once.
+   * Frees memory for an entry with `bytes` of key and value that will be stored next. A large entry
+   * can evict thousands of small ones, so a call takes only about `maxSteps` steps of O(log n), and
+   * returns false if there is more to do. Any work that is left when `apply` is called is done
+   * there without a pause.
    */
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean
 
@@ -236,8 +264,9 @@ export interface Store {
   ownSlots: SlotSet
 
   /**
-   * The memory of copies of other members' slots that this member gives up if writes need it. The
-   * store counts it as evictable. Always 0 if the policy may evict all entries.
+   * The memory taken by replicas of other members' slots that this member would give up if writes
+   * needed the memory. The store counts it as evictable. Always 0 if the policy may evict all
+   * entries.
    */
   yieldingBytes: number
 
@@ -247,16 +276,22 @@ export interface Store {
   /** The memory that a member with replicas keeps free for replicated writes that are in flight. */
   readonly headroomBytes: number
 
-  /** The bytes that can be added without an eviction. Negative if the reserve is in use. O(1). */
+  /**
+   * The bytes that can be added without an eviction. Negative if entries already take part of the
+   * reserve, the memory that should stay free. O(1).
+   */
   readonly freeBytes: number
 
   /**
-   * The bytes that can be added if everything evictable is evicted, while the headroom stays free.
-   * May be negative. Expired and hidden entries count as used until they are removed. O(1).
+   * The bytes that could be added if every evictable entry were evicted, without using the memory
+   * that is kept free for replicated writes (`headroomBytes`). May be negative. Expired and
+   * invalidated entries count as used until they are removed. O(1).
    */
   readonly roomBytes: number
 
-  /** About the memory that an entry takes, with its part of the indexes. O(1). */
+  /**
+   * Returns the approximate memory that an entry takes, including its share of the indexes. O(1).
+   */
   bytesFor(entry: Entry): number
 
   /**
@@ -264,45 +299,47 @@ export interface Store {
    */
   readonly growthBytes: number
 
-  /** Whether the policy allows to evict a live entry like this one. */
+  /** Whether the eviction policy may evict a live entry like this one. */
   isEvictable(entry: Entry): boolean
 
-  /** Whether the eviction policy protects no entry. */
+  /** Whether the eviction policy may evict any entry, as the `allkeys-*` policies do. */
   readonly evictsAnyKey: boolean
 
   /**
-   * Removes an expired entry, or evicts one from a slot that is in both `slots` and `ownSlots`.
-   * Never removes the key of `spared`. Returns the entry's size as in `bytesFor`, or 0 if none was
-   * found. Pass the same set object each time: a new one costs O(slots), a known one O(log n).
+   * Removes an expired entry, or evicts an entry from a slot that is in both `slots` and
+   * `ownSlots`. Never removes the key of `spared`. Returns the memory of the removed entry in
+   * bytes, or 0 if none was found. Pass the same `slots` object each time: the first call with an
+   * object costs O(slots), later ones O(log n).
    */
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number
 
   /**
-   * Returns the slot of the entry that the policy would evict from `slots`, including slots of
-   * other primaries. Returns -1 if there is none, or if the call has removed hidden entries
-   * instead.
+   * Returns the slot of the entry that the policy would evict next from `slots`, which may include
+   * slots of other primaries. Returns -1 if there is no such entry. Also returns -1 if the call
+   * found invalidated entries and freed memory by removing those.
    */
   victimSlot(slots: SlotSet, nowMs: number): number
 
-  /** Whether entries that may not be evicted exceed the limit. O(1). */
+  /** Whether the entries that may not be evicted take more memory than the limit allows. O(1). */
   readonly isOverLimit: boolean
 
   /**
-   * Groups the writes of a transaction or script. Once its first write is stored, `apply` may
-   * exceed the limit by `MAX_OVERDRAFT_BYTES` for the others.
+   * Groups the writes of a transaction or script. Once the first of these writes is stored, the
+   * others may exceed the memory limit by `MAX_OVERDRAFT_BYTES`, so that the transaction is not
+   * left half done.
    */
   readonly unit: AtomicUnit
 
   /**
    * Whether the memory limit is exceeded by so much that no further transaction or script may store
-   * values. May evict.
+   * values. The check may evict entries.
    */
   isOverdrawn(nowMs: number): boolean
 
   /**
-   * Removes an entry that its primary has removed, if it has exactly this version. Leaves no
-   * tombstone. With `evictedMs`, the eviction policy and `projection` count it as evicted at that
-   * time. O(1).
+   * Removes the local copy of an entry that its primary has removed, if the copy has exactly this
+   * version. Leaves no tombstone. If `evictedMs` is given, the eviction statistics count the entry
+   * as evicted at that time. O(1).
    */
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
@@ -315,7 +352,10 @@ export interface Store {
   /** A bit mask of the search indexes that this member has used recently. */
   readonly usedIndexes: number
 
-  /** Builds and keeps the `usedIndexes` of another member, whose slots this one may take over. */
+  /**
+   * Builds and keeps the search indexes that a peer uses, so that they are ready if this member
+   * takes over the peer's slots. `indexes` is the peer's bit mask `usedIndexes`.
+   */
   keepIndexes(indexes: number, nowMs: number): void
 
   /**
@@ -332,19 +372,20 @@ export interface Store {
   ): Buffer | null
 
   /**
-   * Visits the live keys of a database that has all its keys in `slot`, in any order and without a
-   * pause, until `visit` returns false. `prefix` is a prefix of the client's keys. O(keys with the
-   * prefix) with the search index, which `sweep` builds after the first call. Until then, and for
-   * an empty prefix, O(entries of the slot).
+   * Visits the live entries whose keys start with `prefix`, in any order, until `visit` returns
+   * false. The database must keep all its keys in `slot`. `prefix` is given as a client sees it,
+   * without the bytes that mark the database. The first call starts to build the search index in
+   * the background. With that index, the cost is O(keys with the prefix). Until then, and for an
+   * empty prefix, it is O(entries of the slot).
    */
   visitPrefix(slot: number, database: number, prefix: Buffer, nowMs: number, visit: (entry: Entry) => boolean): void
 
   /**
    * Visits all entries of a slot, including tombstones and expired ones, until `visit` returns
-   * false. Entries with the same hash as the last one may follow. Returns the position to continue
-   * from, or `null` at the end. Entries that exist during the whole scan are visited once. The
-   * position is valid for this store and slot. Also stops after more than `mostHidden` entries
-   * that a rule has hidden.
+   * false. Even then, the remaining entries with the same hash as the last one are still visited.
+   * The scan also stops once it has skipped more than `mostHidden` invalidated entries. Returns the
+   * position to continue from, which is valid only for this store and slot, or `null` at the end.
+   * Entries that exist during the whole scan are visited once.
    */
   scanSlot(
     slot: number,
@@ -359,12 +400,15 @@ export interface Store {
   /** The approximate memory of all entries of a slot, in bytes. O(1). */
   slotBytes(slot: number): number
 
-  /** The milliseconds of the highest version that the slot has had, or 0. O(1). */
+  /**
+   * Returns the timestamp of the newest version that was ever stored in the slot, in ms since 1970,
+   * or 0. O(1).
+   */
   slotNewestMs(slot: number): number
 
   /**
-   * Number of entries of a slot and database without tombstones. Expired entries that were not
-   * removed yet count. O(1).
+   * Returns the number of entries in a slot and database. It excludes tombstones, and includes
+   * expired entries that were not removed yet. O(1).
    */
   slotLive(slot: number, database: number): number
 
@@ -372,8 +416,8 @@ export interface Store {
   slotExpiring(slot: number, database: number): number
 
   /**
-   * The versions that WATCH has given to keys without a value. Storing a value ends the key's
-   * version.
+   * The versions that WATCH has given to keys that do not exist. Storing a value for such a key
+   * drops its version, so that the watching transaction aborts.
    */
   readonly missing: Pick<MissingKeys, 'versionOf' | 'watch'>
 
@@ -381,10 +425,10 @@ export interface Store {
   mayHaveLeases(slot: number): boolean
 
   /**
-   * Returns a random live entry of a database from the slots for which `mayPick` returns true. Does
-   * not count as an access. `into` is unchanged if none was found. Takes some hundred steps. If
-   * nearly all entries have expired and were not removed yet, up to 20,000 steps, a few ms, and
-   * perhaps further calls.
+   * Finds a random live entry of a database, in the slots for which `mayPick` returns true, and
+   * returns it in `into`. Does not count as an access. A call usually takes at most a few hundred
+   * steps. If nearly all entries have expired but were not removed yet, it takes up to 20,000 steps
+   * (a few ms), and may return `unfinished`.
    */
   randomKey(nowMs: number, database: number, mayPick: (slot: number) => boolean, into: Entry): RandomKeyOutcome
 
@@ -392,15 +436,17 @@ export interface Store {
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null
 
   /**
-   * Returns the digest of a slot, in O(1). If entries hidden by an invalidation rule remain, first
-   * removes those of the slot. In a slot with more than `SLOT_ENTRIES_PER_TURN` entries, they stay
-   * and count in the digest.
+   * Returns the digest of a slot, in O(1). If the slot still has entries that an invalidation rule
+   * hides, they are removed first. The exception is a slot with more than `SLOT_ENTRIES_PER_TURN`
+   * entries, where that would take too long: its hidden entries stay and are included in the
+   * digest.
    */
   slotDigest(slot: number): SlotDigest
 
   /**
-   * Removes up to `most` entries of a slot without events, because the copy is deleted or
-   * replaced. Returns their number, which is below `most` only if none is left. O(removed entries).
+   * Removes up to `most` entries of a slot, because this member's copy of the slot is being deleted
+   * or replaced. Reports no key events. Returns the number of removed entries, which is below
+   * `most` only if the slot is now empty. O(removed entries).
    */
   dropSlot(slot: number, most: number): number
 
@@ -420,17 +466,17 @@ export interface Store {
   readonly highestStamp: Stamp
 
   /**
-   * Adds an invalidation rule, which at once hides the entries that it covers, and rejects them
-   * from now on. They are removed without events, by the next sweeps or when their memory is
-   * needed. Until then, entries hidden by a prefix count in `stats` and `slotLive`. Returns false
-   * if the rule is already known.
+   * Adds an invalidation rule. The entries that the rule covers are hidden at once, and are
+   * rejected if they arrive later. The hidden entries are removed without key events, by the next
+   * sweeps or when their memory is needed. Until then, entries hidden by a prefix rule still count
+   * in `stats` and `slotLive`. Returns false if the rule is already known.
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 
   /** Whether a rule for its database, a prefix or a tag covers the entry. */
   isInvalidated(entry: Entry): boolean
 
-  /** Whether entries that a rule has hidden may still wait for `sweep`. */
+  /** Whether some entries that an invalidation rule has hidden may not have been removed yet. */
   readonly hasHiddenEntries: boolean
 
   readonly tagRules: Readonly<Pick<TagRules, 'last' | 'applied' | 'isFull' | 'latest' | 'after'>>
@@ -443,17 +489,18 @@ export interface Store {
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
 
   /**
-   * Forgets the rules for prefixes and tags that are older than `RULE_MS`, and the oldest rules if
-   * there are too many. Entries that they covered are accepted again. With `keepsOld`, rules are
-   * not forgotten for their age.
+   * Forgets the invalidation rules for prefixes and tags that are older than `RULE_MS`, and the
+   * oldest rules if there are too many. The store then no longer rejects the entries that those
+   * rules covered. With `keepsOld`, rules are forgotten only if there are too many.
    */
   forgetRules(nowMs: number, keepsOld?: boolean): void
 
   setEvictionPolicy(policy: EvictionPolicy): void
 
   /**
-   * Changes the memory limit. After a lower one, `sweep` releases the memory that has become free.
-   * It also evicts entries if this member is the primary of all slots.
+   * Changes the memory limit. After the limit was lowered, `sweep` releases memory as it becomes
+   * free. If this member is the primary of all slots, `sweep` also evicts entries to get below the
+   * limit.
    */
   setMaxMemory(bytes: number): void
 

@@ -1,8 +1,9 @@
 /**
- * The rules for tags of a store: the latest stamp of each tag that was invalidated recently.
+ * The invalidation rules for tags: the latest stamp of each tag that was invalidated recently.
  *
- * Rules are numbered in the order in which this member learns them. So one number says which rules
- * another member has got, and another one which rules have been applied to the stored entries.
+ * Rules are numbered in the order in which this member learns them. A single number can therefore
+ * describe progress: up to which rule a peer has been informed, or up to which rule the stored
+ * entries have been processed.
  */
 
 import type { Item } from '../model/item.ts'
@@ -33,7 +34,10 @@ export class TagRules {
     return this.#byHash.size >= MAX_TAG_RULES
   }
 
-  /** Whether there are more rules than clients can create, even on both sides of a partition. */
+  /**
+   * Whether there are more than twice as many rules as the limit for clients allows. Clients cannot
+   * cause that, even if both sides of a network partition fill their tables and then merge them.
+   */
   get isOverfull(): boolean {
     return this.#byHash.size > 2 * MAX_TAG_RULES
   }
@@ -83,8 +87,9 @@ export class TagRules {
   }
 
   /**
-   * Forgets the rules with stamps up to `oldMs`, and the oldest rules if there are too many. Keeps
-   * any rule that is not applied yet or was learned after `spreadMs`.
+   * Forgets the rules that were created at or before `oldMs`, and the oldest rules if there are too
+   * many. A rule is always kept if it has not been applied to the stored entries yet, or if this
+   * member learned it after `spreadMs` and may still have to pass it on.
    */
   forget(oldMs: number, spreadMs: number): void {
     let count = 0

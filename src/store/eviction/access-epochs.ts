@@ -1,11 +1,12 @@
 /**
- * Access epochs: select the reads that the other copies of an entry should learn of.
+ * Access epochs: select the reads that are reported to the other members with a copy of the entry,
+ * so that those members do not take the entry for unused.
  *
- * Eviction needs only a rough time of the last read, relative to the time in which new entries
- * replace the whole content of the store. So only the first read of an entry in each epoch is
- * reported. An epoch ends when new entries have filled `EPOCH_SHARE` of the memory, or after
- * `MAX_EPOCH_MS`. A primary also ends its epoch if a replica has begun two meanwhile, because the
- * replica's content is replaced faster.
+ * Eviction needs the time of the last read only roughly, compared with the time that new entries
+ * take to replace the whole content of the store. So only the first read of an entry in each epoch
+ * is reported. An epoch ends when new entries have filled `EPOCH_SHARE` of the memory, or after
+ * `MAX_EPOCH_MS`. A primary also ends its epoch if a replica has begun two epochs meanwhile,
+ * because the replica's content is replaced faster.
  */
 import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'
@@ -16,7 +17,10 @@ export class AccessEpochs {
   #beganMs = 0
   #insertedGranules = 0
 
-  /** Whether the entry with this access mark has not been used in this epoch. */
+  /**
+   * Whether an entry has not been accessed yet in the current epoch. `mark` is the entry's access
+   * mark, which contains the time of its last access.
+   */
   isFirstAccess(mark: number): boolean {
     return isAccessedBefore(mark, this.#beganMs)
   }
@@ -27,8 +31,8 @@ export class AccessEpochs {
   }
 
   /**
-   * Begins a new epoch if another member has begun two since this member's epoch began.
-   * `previousMs` is the start of that member's previous epoch.
+   * Begins a new epoch if a peer has begun two epochs since the local epoch began. `previousMs` is
+   * the start of the peer's previous epoch.
    */
   keepUpWith(previousMs: number, nowMs: number): void {
     if (this.#beganMs < Math.min(previousMs, nowMs)) this.#begin(nowMs)

@@ -11,14 +11,14 @@ import type { SlotSet } from '../../model/slot-set.ts'
 import type { SlotTables } from '../indexes/slot-tables.ts'
 
 /**
- * The most draws that one pass over the slots prepares. Higher: fewer passes, but a slot that was
- * empty is left out for longer.
+ * The most random draws that one pass over the slots prepares. A higher number means fewer passes,
+ * but a slot that was empty during the last pass goes unsampled for longer.
  */
 const MAX_DRAWS = 4096
 const MIN_DRAWS = 16
 
 export class EntrySampler {
-  /** The number of entries in the slots at the last pass. */
+  /** The total number of entries in the sampled slots, as counted by the last pass over them. */
   entries = 0
   readonly #tables: SlotTables
   readonly #slots: SlotSet
@@ -63,8 +63,8 @@ export class EntrySampler {
     this.entries = entries
     if (entries === 0) return false
     const draws = Math.min(MAX_DRAWS, Math.max(MIN_DRAWS, entries >>> 1))
-    // The distance to the next pick is counted in 1 / `draws` of an entry. That keeps it an
-    // integer, so no rounding error adds up.
+    // `untilNext` is the number of entries until the next pick, multiplied by `draws`. The factor
+    // keeps the number an integer, so no rounding errors accumulate.
     let untilNext = randomBelow(this.#random, entries)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!slots.has(slot)) continue

@@ -27,18 +27,20 @@ import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 export type EvictionScope = 'all' | 'volatile' | 'none'
 
 /**
- * The resolution of the time in an access mark. With 30 bits, idle times of up to 49 days are
- * correct.
+ * The resolution of the last-access time that each entry stores. That time has 30 bits, so idle
+ * times of up to 49 days are measured correctly.
  */
 const ACCESS_MS = 8
 /**
- * The start of the grace period of recently used entries advances in this many steps. So the period
- * is up to one step longer than `GRACE_SHARE`.
+ * Recently accessed entries are protected from eviction for a grace period. The cutoff time for
+ * this protection advances in this many steps per period, so an entry can be protected for up to
+ * one step longer than `GRACE_SHARE` specifies.
  */
 const GRACE_STEPS = 8
 /**
- * Scales the idle time of an entry in its grace period, so that it ranks below all entries that are
- * ranked by hit density.
+ * A recently accessed entry (one in its grace period) gets its idle time multiplied by this tiny
+ * factor as its eviction rank. It is therefore evicted after all entries that are ranked by hit
+ * density.
  */
 const GRACE_RANK = 2 ** -80
 
@@ -48,13 +50,14 @@ export class EvictionRanking {
   scope: EvictionScope = 'none'
   #order: 'density' | 'lru' | 'ttl' = 'lru'
   /**
-   * False until the first eviction. Until then, the ghost table is not read, so the operating
-   * system gives it no memory.
+   * Whether the ghost table, which remembers evicted keys, is in use. Before the first eviction the
+   * table is never touched, so the operating system allocates no memory for it.
    */
   hasGhosts = false
   /**
-   * The times at which the grace period last advanced, oldest first. An entry that was accessed
-   * after the oldest one is protected from eviction.
+   * The last few times at which another fixed share of the entries had been evicted, oldest first.
+   * An entry that was accessed after the oldest of these times is in its grace period, and is
+   * evicted last.
    */
   readonly #stepsMs = new Float64Array(GRACE_STEPS + 1).fill(Number.NEGATIVE_INFINITY)
   #victimsInStep = 0
@@ -70,8 +73,8 @@ export class EvictionRanking {
   }
 
   /**
-   * Returns the access mark for a new entry. If its key was evicted recently, the entry gets its
-   * earlier reuse count back.
+   * Returns the access mark (last-access time and reuse count) for a new entry. If its key was
+   * evicted recently, the entry gets its earlier reuse count back.
    */
   onInsert(hash: number, nowMs: number): number {
     return accessTime(nowMs) + (this.hasGhosts ? this.#ghosts.take(hash) : 0)
@@ -83,8 +86,8 @@ export class EvictionRanking {
   }
 
   /**
-   * Feeds the hit density statistics with the access marks of one eviction's random samples and of
-   * its victim.
+   * Updates the hit density statistics after an eviction. `samples` has the access marks of the
+   * random candidates, and `victim` the access mark of the candidate that was chosen.
    */
   onChoice(samples: Uint32Array, victim: number, nowMs: number, entries: number): void {
     if (this.#order !== 'density') return
@@ -125,8 +128,9 @@ export class EvictionRanking {
   }
 
   /**
-   * Whether an entry of this rank is about as evictable as the recent victims, whose average rank
-   * is `ofVictims`. Such an entry may be evicted to join free memory.
+   * Whether an entry with this eviction rank is about as evictable as the recently evicted entries,
+   * whose average rank is `ofVictims`. Such an entry may be evicted instead of moved when a
+   * contiguous free block is needed.
    */
   isCold(rank: number, ofVictims: number): boolean {
     return this.#order === 'ttl' ? rank >= ofVictims : rank >= ofVictims / 2

@@ -47,8 +47,8 @@ import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
 
 /**
- * The most random entries that are examined for one victim. If none of them may be evicted, the
- * victim comes from an expiry wheel.
+ * The most random entries that are examined to choose one entry to evict. If the policy protects
+ * all of them, an entry is chosen by its expiry time instead.
  */
 const MAX_SAMPLES = 64
 /**
@@ -57,13 +57,14 @@ const MAX_SAMPLES = 64
  */
 const MAX_PENDING_LOOKS = 16
 /**
- * If the reserve of free memory is in use, for example after the limit was lowered, a write evicts
- * this much more than it needs. `shrink` and later writes free the rest.
+ * If less than the reserve of memory is free, for example after the limit was lowered, each write
+ * evicts this much more than it needs for itself. `shrink` and later writes restore the rest of the
+ * reserve.
  */
 const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
 /**
- * The number of adjacent blocks that one step clears for a large value. Their entries move into the
- * reserve of free memory, which is restored after each step.
+ * The number of adjacent blocks that one step empties to make space for a large value. Their
+ * entries are evicted or moved into the reserve of free memory, which is restored after each step.
  */
 const CLEARED_TOGETHER = 16
 const MAKE_ROOM_GRANULES = MAKE_ROOM_BYTES / GRANULE_BYTES
@@ -89,24 +90,32 @@ export class Evictor {
   /** The slots from which this member may evict, because it is their primary. */
   ownSlots: SlotSet = SlotSet.all()
   /**
-   * The memory of copies that this member gives up if writes need it. See `Store.yieldingBytes`.
+   * The memory taken by replicas of other members' slots that this member would give up if writes
+   * needed the memory. See `Store.yieldingBytes`.
    */
   yieldingGranules = 0
   readonly #samplers = new WeakMap<SlotSet, EntrySampler>()
   #reserveGranules = 0
-  /** The part of the reserve that the current write must leave free. */
+  /**
+   * How much memory must still be free after the current write. It is at most the size of the
+   * reserve, the share of the memory that normally stays free.
+   */
   #keptGranules = 0
   /**
-   * The victim whose extent is being cleared, and whether live entries in that extent may be
-   * evicted too. They may not if the victim is a tombstone or has expired.
+   * While adjacent blocks are being emptied: the entry that was chosen for eviction, and whether
+   * its rarely used live neighbours may be evicted too. The neighbours are spared if the chosen
+   * entry is a tombstone or has expired.
    */
   #victim = 0
   #takesCold = false
   #nowMs = 0
-  /** The addresses of the sampled entries, and their access marks. */
+  /**
+   * The addresses of the random candidates for eviction, and their access marks (last-access time
+   * and reuse count).
+   */
   readonly #sampled = new Uint32Array(EVICTION_SAMPLES)
   readonly #marks = new Uint32Array(EVICTION_SAMPLES)
-  /** The block that has been cleared so far for the next large value, or 0. */
+  /** The address of the block that is being emptied in advance for the next large value, or 0. */
   #prepared = 0
   /**
    * The size of the largest block that a growing collection will need soon, or 0, and when `expect`
@@ -115,11 +124,11 @@ export class Evictor {
   #expectedGranules = 0
   #expectedMs = 0
   /**
-   * The number of blocks that the current step may still clear. Negative if the step has stopped at
-   * this limit.
+   * How many more blocks the current step may empty for a large value. Negative if the step had to
+   * stop because it reached this limit.
    */
   #clearingsLeft = Number.POSITIVE_INFINITY
-  /** The average eviction rank of the last victims. */
+  /** The moving average of the eviction ranks of the recently evicted entries. */
   #averageRank: number | null = null
   evictedTotal = 0
   expiredTotal = 0
@@ -144,14 +153,18 @@ export class Evictor {
     })
   }
 
-  /** Memory that the arena counts as used, although it is free for the next entries. */
+  /**
+   * Memory that the arena counts as used although new entries can take it: the free space that the
+   * compactor has collected, and the block that was emptied for a large value.
+   */
   get heldGranules(): number {
     return this.#compactor.gapGranules + (this.#prepared === 0 ? 0 : this.#indexes.arena.sizeOf(this.#prepared))
   }
 
   /**
-   * Sets the time and the block that must not be evicted (0: none) for the following calls. With
-   * `isCopy`, the write comes from another primary, and may use half of the reserve of free memory.
+   * Sets the current time, and the block that must not be evicted (0: none), for the following
+   * calls. `isCopy` means that the write is replicated from another member. Such a write may use up
+   * half of the reserve of free memory.
    */
   begin(nowMs: number, pinned: number, isCopy: boolean = false): void {
     this.#nowMs = nowMs
@@ -162,16 +175,17 @@ export class Evictor {
   }
 
   /**
-   * Whether some slots have other primaries. A write then evicts only as much as it needs, because
-   * restoring the whole reserve would take all of that memory from this member's own slots.
+   * Whether other members are the primaries of some slots. A write then evicts only as much as it
+   * needs. This member evicts only from its own slots, so they alone would have to pay for
+   * restoring the whole reserve of free memory.
    */
   get isShared(): boolean {
     return this.ownSlots.size < SLOT_COUNT
   }
 
   /**
-   * Whether `granules` can become free later, when other primaries evict or this member gives up
-   * copies.
+   * Whether this much memory can become free later, when other primaries evict entries of which
+   * this member has copies, or when this member gives up its replicas of some slots.
    */
   othersMayFree(granules: number): boolean {
     return this.isShared && this.fits(granules) && this.#mayFree(granules)
@@ -197,7 +211,8 @@ export class Evictor {
   }
 
   /**
-   * Forgets the average rank and the prepared block, which belong to the previous eviction policy.
+   * Forgets the average eviction rank and frees the block that was emptied for a large value. Both
+   * resulted from the previous eviction policy.
    */
   onPolicyChanged(): void {
     this.#release()
@@ -228,19 +243,21 @@ export class Evictor {
    */
   expect(address: number, moreGranules: number, nowMs: number): void {
     const { arena } = this.#indexes
-    // If the entry has a segment of its own, the write releases that segment. Then only the growth
-    // is needed, but as memory for a new segment.
+    // If the entry has a memory segment of its own, rewriting the entry releases that segment. Only
+    // the growth must then be free, but the request must be large enough to count as one for a
+    // separate segment.
     const granules = arena.isOwn(address)
       ? Math.max(moreGranules, arena.sharedGranules + 1)
       : arena.sizeOf(address) + moreGranules
-    // Add an eighth, so that the block is not prepared again for each slightly higher estimate.
+    // Add an eighth as a margin, so that a slightly higher estimate does not restart the work of
+    // emptying a block.
     if (granules > this.#expectedGranules) this.#expectedGranules = granules + (granules >>> 3)
     if (2 * granules > this.#expectedGranules) this.#expectedMs = nowMs
   }
 
   /**
-   * Continues to clear memory for the growth that `expect` has announced. Returns whether it must
-   * be called again.
+   * Continues to free a block for a collection that will soon grow, as announced by `expect`.
+   * Returns whether it must be called again.
    */
   prepareExpected(nowMs: number, steps: number, pinned: number = 0): boolean {
     if (this.#expectedGranules === 0) return false
@@ -254,8 +271,8 @@ export class Evictor {
   }
 
   /**
-   * Forgets the announced growth, because a large collection is being copied now. Other collections
-   * announce their growth again with their next command.
+   * Stops freeing memory in advance, because a large collection is being copied to its larger block
+   * right now. Any other growing collection calls `expect` again with its next command.
    */
   endExpectation(): void {
     this.#expectedGranules = 0
@@ -269,8 +286,9 @@ export class Evictor {
   }
 
   /**
-   * Evicts entries until `granules` minus `creditGranules` are free in addition to the reserve. If
-   * that is impossible, returns false and has removed only expired or hidden entries.
+   * Evicts entries until `granules` are free in addition to the reserve. `creditGranules` counts as
+   * already free, for example the block that the write replaces. Returns false if that is
+   * impossible, and has then removed only expired or invalidated entries.
    */
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
@@ -288,23 +306,23 @@ export class Evictor {
     return true
   }
 
-  /** Returns false if `makeRoom` would certainly fail. Removes nothing. */
+  /** Whether `makeRoom` has a chance of freeing this much memory. Removes nothing. */
   mayProvide(granules: number): boolean {
     return this.#mayFree(granules) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
   }
 
   /**
-   * `makeRoom` for an entry that grows only by metadata, such as an expiry. That growth may use
-   * half of the reserve.
+   * Frees memory for an entry that grows only by metadata, such as an expiry. Unlike other writes,
+   * this growth may use up half of the reserve of free memory.
    */
   makeRoomInReserve(moreGranules: number): boolean {
     return this.makeRoom(moreGranules, this.#reserveGranules >>> 1)
   }
 
   /**
-   * Clears memory for a large value that will be stored next, in about `steps` steps of O(log n).
-   * Returns false if it must be called again. Storing the value is O(its length) afterwards, unless
-   * there is no memory for it.
+   * Frees a block for a large value that will be stored next, in about `steps` steps of O(log n).
+   * Returns false if it must be called again. If the block could be freed, storing the value
+   * afterwards costs only the copy of its bytes.
    */
   prepare(granules: number, steps: number): boolean {
     const { arena } = this.#indexes
@@ -361,8 +379,8 @@ export class Evictor {
   #clearsExtents(granules: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
-    // An extent starts at a victim from this member's own slots. If those have few entries, the
-    // victim may be a hot key, so compact instead.
+    // Emptying adjacent blocks begins by evicting an entry of a slot whose primary is this member.
+    // If those slots have few entries, even the best choice may be a hot key, so compact instead.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
     return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * ROOMY_SHARE
   }
@@ -372,13 +390,15 @@ export class Evictor {
    * if there is nothing to compact.
    */
   #compact(granules: number): number {
-    // Free the prepared block first. It is the only block that the compactor cannot move.
+    // First free the block that was emptied for a large value, because the compactor cannot move
+    // that block.
     this.#release()
     return this.#compactor.step(granules < MAKE_ROOM_GRANULES)
   }
 
   /**
-   * Removes some hidden entries or an expired one. Returns the work done, or 0 if there are none.
+   * Removes some entries that an invalidation rule has hidden, or else one expired entry. Returns
+   * the number of steps that this took, or 0 if there are no such entries.
    */
   #removeDead(): number {
     if (this.#indexes.invisible.length > 0) return 1 + this.#removeHidden()
@@ -388,8 +408,8 @@ export class Evictor {
   }
 
   /**
-   * Removes some entries that an invalidation rule has hidden, or else the next victim. Returns
-   * their number.
+   * Removes some entries that an invalidation rule has hidden. If there are none, evicts one entry.
+   * Returns the number of removed entries.
    */
   #evictOne(): number {
     const hidden = this.#indexes.invisible.length === 0 ? 0 : this.#removeHidden()
@@ -412,7 +432,7 @@ export class Evictor {
     return this.#indexes.arena.spareGranules + this.heldGranules
   }
 
-  /** Free memory without the block that is prepared for a large value. */
+  /** The free memory, not counting the block that was emptied in advance for a large value. */
   get #spareGranules(): number {
     return this.#indexes.arena.spareGranules + this.#compactor.gapGranules
   }
@@ -430,7 +450,10 @@ export class Evictor {
     )
   }
 
-  /** Whether `granules` and the reserve are free once everything evictable is removed. */
+  /**
+   * Whether removing every evictable entry would free `granules` in addition to the reserve of free
+   * memory.
+   */
   #mayFree(granules: number): boolean {
     if (this.#eviction.scope === 'all') return true
     const { arena, records } = this.#indexes
@@ -454,9 +477,9 @@ export class Evictor {
   }
 
   /**
-   * Extends the prepared block for a large value by clearing the next few blocks. A value that
-   * needs a segment of its own gets it by clearing and releasing a whole shared segment. Returns
-   * false if no progress is possible.
+   * Extends the free block that is being prepared for a large value, by emptying the next few
+   * adjacent blocks. If the value needs a segment of its own, a whole shared segment is emptied and
+   * released instead. Returns false if no progress is possible.
    */
   #clearMore(granules: number): boolean {
     const { arena } = this.#indexes
@@ -473,14 +496,15 @@ export class Evictor {
     this.#prepared = length === 0 ? 0 : start
     if (!hasEnded && !(isOwn && length >= wanted)) return true
     this.#release()
-    // The extent has ended. Evict one entry, so that the next attempt does not start from the same
-    // state.
+    // The free block cannot be extended any further. Evict one entry, so that the next attempt does
+    // not start from the same state.
     return this.#evictOne() > 0
   }
 
   /**
-   * Chooses where to clear an extent: at the next victim, or at the start of its segment if too
-   * little memory follows it. Returns 0 if there is no such place.
+   * Returns the address from which adjacent blocks are emptied for a large value: that of the next
+   * entry to evict, or the start of that entry's segment if too little of the segment follows the
+   * entry. Returns 0 if there is no such place.
    */
   #startOfExtent(granules: number): number {
     const { arena } = this.#indexes
@@ -562,16 +586,17 @@ export class Evictor {
     this.#victim = victim
     this.#takesCold = this.#indexes.records.isLive(victim, this.#nowMs)
     const block = this.#clearExtent(victim, granules)
-    // Evict the victim even if the cleared extent has not reached it, so that each attempt makes
-    // progress.
+    // Evict the chosen entry even if emptying the adjacent blocks stopped before reaching it, so
+    // that each attempt makes progress.
     if (this.#victim !== 0) this.#evict(victim)
     this.#victim = 0
     return block
   }
 
   /**
-   * Clears an extent that starts at an entry, and returns it as a block, or 0. For a value that
-   * needs a segment of its own, frees the entry's whole segment instead and returns 0.
+   * Empties adjacent blocks, starting at the entry at `address`, and returns them as one block of
+   * `granules`, or 0 on failure. If the value needs a segment of its own, frees the entry's whole
+   * segment instead and returns 0.
    */
   #clearExtent(address: number, granules: number): number {
     const { arena } = this.#indexes
@@ -668,8 +693,8 @@ export class Evictor {
     const sampled = this.#sampled
     let best = 0
     let most = Number.NEGATIVE_INFINITY
-    // Count only samples that may be evicted. Otherwise a hot key among many tombstones could be
-    // the only candidate.
+    // Count only samples that may be evicted. Otherwise a sample of many tombstones and one hot key
+    // would leave the hot key as the only candidate, and it would be evicted.
     let candidates = 0
     for (let drawn = 0; candidates < EVICTION_SAMPLES && drawn < MAX_SAMPLES; drawn += EVICTION_SAMPLES) {
       // Draw all samples, then read them, then compare them, so that the processor can overlap the

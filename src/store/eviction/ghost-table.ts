@@ -21,8 +21,8 @@ export class GhostTable {
   }
 
   /**
-   * Removes the record of an evicted key. Returns its reuse count, including this return, or 0 if
-   * the key is unknown.
+   * Removes the record of an evicted key that is being stored again. Returns the key's reuse count,
+   * in which being stored again counts as one more reuse. Returns 0 if the key is unknown.
    */
   take(hash: number): number {
     const place = this.#placeOf(hash)

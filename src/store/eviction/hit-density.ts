@@ -15,11 +15,17 @@ export const REUSE_BITS = 2
 export const MAX_REUSES: number = 2 ** REUSE_BITS - 1
 const AGES = 64
 const CELLS = (MAX_REUSES + 1) * AGES
-/** The ranks are computed again after this many victims. */
+/** The eviction ranks are recomputed after this many evictions. */
 const VICTIMS_PER_UPDATE = 256
-/** The density of a cell without hits, so that its rank is finite. */
+/**
+ * Added to every hit density. The eviction rank is divided by the density, and would otherwise be
+ * infinite for a group of entries without hits.
+ */
 const MIN_DENSITY = 1e-4
-/** The factor in the eviction rank for each age class. It grows with the age. */
+/**
+ * For each age class, the factor by which the eviction rank of its entries is multiplied. Older
+ * entries have a higher factor, and are evicted sooner.
+ */
 const AGE_WEIGHTS = Float64Array.from({ length: AGES }, (_, step) => 2 ** ((AGE_EXPONENT * step) / 2))
 
 /** The methods take ages as whole numbers below 2^30, in any fixed resolution. */
@@ -27,14 +33,14 @@ export class HitDensity {
   readonly #hits = new Float64Array(CELLS)
   readonly #samples = new Float64Array(CELLS)
   readonly #ranks = Float64Array.from({ length: CELLS }, (_, cell) => AGE_WEIGHTS[cell % AGES] as number)
-  /** The average age of the last victims. */
+  /** The moving average of the idle times of the recently evicted entries. */
   #victimAge = 0
   #victims = 0
 
   /** Counts a hit, and returns the new number of reuses. */
   onHit(reuses: number, age: number): number {
-    // Count hits only once eviction has begun. Before that there are no samples, and the hits would
-    // make their cells look too dense.
+    // Count hits only once eviction has begun. Hit density is hits divided by eviction samples, so
+    // hits from the time without samples would make it too high.
     if (this.#victimAge > 0) (this.#hits[cellOf(reuses, age)] as number)++
     return reuses < MAX_REUSES && age >= BURST_SHARE * this.#victimAge ? reuses + 1 : reuses
   }
@@ -65,8 +71,9 @@ export class HitDensity {
   }
 
   /**
-   * Returns the best average hit density that an entry in this cell can reach by staying longer.
-   * That protects keys that are read at long intervals, as in a loop.
+   * Returns the highest average hit density that an entry of this age class (cell) can reach if it
+   * is kept until some later age. Looking ahead protects keys that are read at long intervals, as
+   * in a loop over many keys.
    */
   #bestDensityFrom(cell: number): number {
     let best = 0

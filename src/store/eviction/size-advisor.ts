@@ -14,7 +14,10 @@ import { NEVER } from '../../model/entry.ts'
 import { MEMORY_FACTORS, type MissProjection } from '../../model/miss-projection.ts'
 import { ADVICE_KEYS, ADVICE_MISSES, ADVICE_PERIOD_MS } from '../options.ts'
 
-/** Expired keys are removed from the queues after this many sampled evictions. */
+/**
+ * The size advisor removes expired keys from its queues of evicted keys each time it has sampled
+ * this many evictions.
+ */
 const EVICTIONS_PER_CLEANUP = 128
 
 export interface EvictedKey {
@@ -32,8 +35,8 @@ interface Queue {
   readonly keys: Map<number, EvictedKey>
   bytes: number
   /**
-   * The estimated number of misses that this queue's memory size would avoid, and the next smaller
-   * size would not.
+   * The estimated number of misses that a store enlarged up to the end of this queue would have
+   * avoided, in addition to those that the earlier queues count.
    */
   avoided: number
 }
@@ -54,9 +57,9 @@ export class SizeAdvisor {
     bytes: 0,
     avoided: 0,
   }))
-  /** Keys with a lower hash are in the sample. 0 before the first eviction. */
+  /** An evicted key is sampled if its hash is below this threshold. 0 before the first eviction. */
   #threshold = 0
-  /** The number of entries for which the threshold was chosen. */
+  /** The number of entries that the store had when the sampling threshold was chosen. */
   #entries = 0
   #evictions = 0
   #evictedMs = Number.NEGATIVE_INFINITY
@@ -130,7 +133,7 @@ export class SizeAdvisor {
     for (const queue of this.#queues) queue.avoided /= 2
   }
 
-  /** Forgets the evicted keys, after the store was cleared. */
+  /** Forgets the evicted keys. Called after the store was cleared. */
   reset(): void {
     this.#resample(0)
     this.#threshold = 0
@@ -142,8 +145,9 @@ export class SizeAdvisor {
     let { misses } = this
     const projected = this.#queues.map(({ avoided }, i) => {
       misses = Math.max(0, misses - avoided)
-      // An estimate needs a store that evicts nothing, or enough evictions to fill the queues.
-      // Until then, the queues lack keys that an earlier process may have evicted.
+      // Give an estimate only if the store has evicted nothing lately, or has evicted enough to
+      // fill the queues up to this size. Queues that are still filling lack the keys that were
+      // evicted before this process started, so they would underestimate the gain.
       return hasRoom || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
     })
     const forMs = Math.max(0, nowMs - (this.#sinceMs ?? nowMs))

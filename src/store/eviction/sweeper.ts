@@ -9,8 +9,8 @@ import type { DropReason } from '../store.ts'
 import type { Evictor } from './evictor.ts'
 
 /**
- * If a review of the entries that were set aside removes more than one in this many, the sweep
- * continues without a pause.
+ * Due entries that could not be removed at first are checked again later. If more than one in this
+ * many checks removes an entry, the sweep continues without a pause.
  */
 const WORTHWHILE = 4
 
@@ -28,8 +28,8 @@ export class Sweeper {
   }
 
   /**
-   * Implements `Store.sweep`. Expiry is compared with `nowMs`, and the age of tombstones with
-   * `stampMs`.
+   * Implements `Store.sweep`. Expiry times are compared with `nowMs`. The age of tombstones is
+   * measured against `stampMs`, the current time on the scale of version timestamps.
    */
   sweep(nowMs: number, stampMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
     const { volatile, tombstones } = this.#indexes
@@ -55,8 +55,8 @@ export class Sweeper {
 
   #review(wheel: ExpiryWheel, reason: DropReason, nowMs: number, mayDrop: MayDrop): void {
     /**
-     * The first entry that may not be removed. The list is a ring, so the review is complete when
-     * this entry comes up again.
+     * The first entry in this review that had to stay. The list of entries is circular, so all have
+     * been reviewed when this entry comes up again.
      */
     let first = 0
     for (; this.#stepsLeft > 0; this.#stepsLeft--) {

@@ -1,15 +1,15 @@
 /**
- * Slot digests: a sum over the entries of each slot. Two members compare the sums to find out
- * whether they have the same entries.
+ * Slot digests: a checksum over the entries of each slot. Two members compare their digests to find
+ * out whether they have the same entries.
  *
  * The hash of an entry has 64 bits and covers its key, its version, and whether it is a tombstone.
- * The version stands for value, kind and expiry. The hash is added to the sum of its slot when the
- * entry is stored, and subtracted when it is removed, each half modulo 2^32. The order of changes
- * has no influence, and a change costs O(key). With exclusive or instead of a sum, two equal errors
- * would cancel each other.
+ * Value, kind and expiry need no hashing, because they never change without the version. The hash
+ * is added to the digest of its slot when the entry is stored, and subtracted when it is removed,
+ * each half modulo 2^32. The order of changes has no influence, and a change costs O(key). With
+ * exclusive or instead of a sum, two equal errors would cancel each other.
  *
  * The hash is MurmurHash3 (Austin Appleby), reduced to two lanes that both read every word. It is
- * part of the protocol between members, and a test fixes its results. It is not cryptographic. That
+ * part of the protocol between members, and a test pins its results. It is not cryptographic. That
  * is safe because clients cannot choose versions.
  */
 import type { Bytes } from '../../lib/bytes.ts'
@@ -59,7 +59,8 @@ export class EntryHash {
   /** Hashes the key. This first part of the computation is the same for all versions of a key. */
   takeKey(bytes: Bytes, start: number, end: number): void {
     const words = this.#words
-    // The length comes first, so that padding is not taken for bytes of the key.
+    // Hash the length first, so that the zeros that pad the last word cannot be confused with zero
+    // bytes of a longer key.
     words[0] = end - start
     let count = 1
     let at = start
@@ -133,7 +134,7 @@ export class SlotDigests {
     return { high: this.#sums[2 * slot] as number, low: this.#sums[2 * slot + 1] as number }
   }
 
-  /** Returns a word of the digest, to load it into the processor's cache. */
+  /** Reads a word of the slot's digest, only to load the digest into the CPU cache. */
   prefetch(slot: number): number {
     return this.#sums[2 * slot] as number
   }
@@ -152,8 +153,9 @@ export class SlotDigests {
   }
 
   /**
-   * Subtracts one live version of a key and adds another one by the same writer, for little more
-   * than the cost of one call.
+   * Updates the digest of a slot for a key whose version changes from `from` to `to`. Neither
+   * version may be a tombstone. Faster than `subtract` and `add`, because the key is hashed only
+   * once.
    */
   replace(slot: number, key: Bytes, start: number, end: number, from: Version, to: Version): void {
     const hash = this.#hash

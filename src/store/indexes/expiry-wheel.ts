@@ -20,8 +20,8 @@ const LEVELS = 6
 /** For each level, 1 divided by the width of its buckets in ms. */
 const SHARES = Float64Array.from({ length: LEVELS + 1 }, (_, level) => BUCKETS ** -level)
 /**
- * The indexes of two more rings after the buckets: entries that may be due, and due entries that
- * were set aside.
+ * Each bucket of the wheel is a circular list (ring) of entries. These are the indexes of two extra
+ * rings: one for entries that may be due, and one for due entries that may not be removed yet.
  */
 const PENDING = LEVELS * BUCKETS
 const ASIDE = PENDING + 1
@@ -30,7 +30,10 @@ const LOOKS_PER_RING = 16
 export class ExpiryWheel {
   readonly #records: RecordLayout
   readonly #tombstoneMs: number
-  /** For each ring, the address of the entry that was added last, or 0. */
+  /**
+   * For each ring (the circular list of a bucket), the address of the entry that was added last, or
+   * 0.
+   */
   readonly #heads = new Uint32Array(ASIDE + 1)
   /** The time up to which the wheel has advanced. All buckets up to this time are empty. */
   #time = 0
@@ -56,7 +59,10 @@ export class ExpiryWheel {
     return this.#heads[PENDING] as number
   }
 
-  /** Returns the next entry that was set aside, in rotation, or 0 if there is none. */
+  /**
+   * Returns one of the due entries that were set aside because they could not be removed yet, or 0
+   * if there is none. Successive calls cycle through these entries.
+   */
   aside(): number {
     const address = this.#heads[ASIDE] as number
     if (address !== 0) this.#heads[ASIDE] = this.#records.nextOf(address)
@@ -64,9 +70,9 @@ export class ExpiryWheel {
   }
 
   /**
-   * Returns the entry that is due first among those that `accepts` allows, or 0. The order is only
-   * exact to the width of a bucket. Examines a few entries of each ring, and the next call
-   * continues after the rejected ones.
+   * Returns the entry that is due first among those that `accepts` allows, or 0. Entries in the
+   * same bucket count as due at the same time. Only a few entries of each bucket are examined, and
+   * the next call continues after the rejected ones.
    */
   earliest(accepts: (address: number) => boolean): number {
     if (this.size === 0) return 0
@@ -109,13 +115,17 @@ export class ExpiryWheel {
     this.#link(address, ASIDE)
   }
 
-  /** Updates the links of the ring after an entry was copied from `from` to `to`. */
+  /**
+   * Updates the links of the entry's circular list after the entry was copied from the address
+   * `from` to the address `to`.
+   */
   move(from: number, to: number): void {
     const records = this.#records
     const ring = this.#ringLedBy(from)
     if (ring >= 0) this.#heads[ring] = to
     const next = records.nextOf(from)
-    // The only entry of a ring is its own neighbour.
+    // An entry that is alone in its circular list links to itself, so its copy must link to the
+    // copy.
     const previous = next === from ? to : records.previousOf(from)
     records.setPrevious(next === from ? to : next, to)
     records.setNext(previous, to)
@@ -148,7 +158,7 @@ export class ExpiryWheel {
     }
   }
 
-  /** Makes all entries of a bucket pending. */
+  /** Moves all entries of a bucket to the list of pending entries, which may be due. */
   #release(ring: number): void {
     const released = this.#heads[ring] as number
     if (released === 0) return
@@ -165,7 +175,7 @@ export class ExpiryWheel {
     records.setPrevious(released, lastPending)
   }
 
-  /** The ring for an entry that is due at this time. */
+  /** Returns the index of the list (ring) in which an entry with this due time belongs. */
   #ringOf(dueMs: number): number {
     if (dueMs <= this.#time) return PENDING
     let level = 0
@@ -175,8 +185,8 @@ export class ExpiryWheel {
   }
 
   /**
-   * Returns the ring whose head is this entry, or -1. An entry stays in its bucket until the whole
-   * bucket becomes pending, so its due time identifies the bucket.
+   * Returns the index of the list (ring) whose head is this entry, or -1 if the entry is not a
+   * head. Only one bucket needs checking, because the entry's due time determines its bucket.
    */
   #ringLedBy(address: number): number {
     for (let ring = PENDING; ring <= ASIDE; ring++) if (this.#heads[ring] === address) return ring

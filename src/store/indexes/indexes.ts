@@ -38,12 +38,12 @@ export class Indexes {
   readonly records: RecordLayout
   readonly tables: SlotTables
   readonly search: SearchIndexes
-  /** Entries that expire, without tombstones. */
+  /** The timing wheel of the entries that have an expiry. Tombstones have a wheel of their own. */
   readonly volatile: ExpiryWheel
   readonly tombstones: ExpiryWheel
   readonly digests: SlotDigests = new SlotDigests()
   readonly rules: InvalidationRules = new InvalidationRules()
-  /** The key prefixes under which entries may remain that an invalidation rule has hidden. */
+  /** The key prefixes that were invalidated and whose hidden entries may not all be removed yet. */
   readonly invisible: Buffer[] = []
   readonly tags: TagIndex
   readonly tagRules: TagRules = new TagRules()
@@ -87,8 +87,8 @@ export class Indexes {
   }
 
   /**
-   * Whether a tag of the entry was invalidated, and the store has not processed that rule for this
-   * entry yet.
+   * Whether a tag of the entry was invalidated, but the store has not yet marked the entry as
+   * expired.
    */
   hasInvalidTag(address: number): boolean {
     const { tagRules } = this
@@ -98,8 +98,8 @@ export class Indexes {
   }
 
   /**
-   * Whether a rule hides the entry. Usually faster than `isInvalidated`, because it first checks
-   * the few prefixes that still have hidden entries.
+   * Whether an invalidation rule hides the entry. Usually faster than `isInvalidated`, because it
+   * first compares the key with the few prefixes whose hidden entries are not all removed yet.
    */
   isInvisible(address: number): boolean {
     for (const prefix of this.invisible)
@@ -181,7 +181,10 @@ export class Indexes {
     this.digests.add(slot, entry.key, entry.keyStart, entry.keyEnd, entry, entry.tombstone)
   }
 
-  /** Reverts `account`. Must be called before the record or its block changes. */
+  /**
+   * Removes an entry from digest, counters, expiry wheels and tag index. Must be called before the
+   * entry's record or block changes.
+   */
   unaccount(address: number, slot: number): void {
     const entry = this.#count(address, slot, -1)
     this.#wheelOf(address)?.remove(address)
@@ -191,8 +194,8 @@ export class Indexes {
   }
 
   /**
-   * Overwrites an entry in place if it needs no other block (see `RecordLayout.overwrite`).
-   * Returns false, without any change, otherwise.
+   * Overwrites the entry at `address` in place, if the new entry fits the same block (see
+   * `RecordLayout.overwrite`). Otherwise returns false and changes nothing.
    */
   overwriteInPlace(address: number, entry: Entry, slot: number): boolean {
     const { expiresAtMs } = entry
@@ -269,7 +272,8 @@ export class Indexes {
   }
 
   /**
-   * Returns the wheel that has the entry, or `null` if the entry is no tombstone and has no expiry.
+   * Returns the expiry wheel that contains the entry. Returns `null` for an entry that neither
+   * expires nor is a tombstone.
    */
   #wheelOf(address: number): ExpiryWheel | null {
     if (!this.records.isTemporary(address)) return null

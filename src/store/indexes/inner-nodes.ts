@@ -161,8 +161,9 @@ export class InnerNodes {
   }
 
   /**
-   * Adds an empty leaf after the leaf `after`, or as the only leaf for -1, and returns its index.
-   * `least` is the address of the entry that will be its lowest.
+   * Adds an empty leaf after the leaf with the index `after`, and returns the new leaf's index.
+   * `after` is -1 if the tree is empty. `least` is the address of the entry that will have the
+   * lowest key in the new leaf.
    */
   open(after: number, address: number, least: number): number {
     const index = after < 0 ? this.#addNode(0) << NODE_SHIFT : this.#makeRoom(after)
@@ -200,8 +201,9 @@ export class InnerNodes {
   }
 
   /**
-   * Stores the four bytes of a leaf's first key that follow the common prefix of its node. If that
-   * prefix has become shorter, does so for all leaves of the node.
+   * Caches four bytes of a leaf's first key for fast comparisons: those after the prefix that all
+   * first keys of the node share. If that shared prefix has become shorter, recomputes the bytes
+   * for all leaves of the node.
    */
   #setHead(index: number): void {
     const comparator = this.#comparator
@@ -277,8 +279,8 @@ export class InnerNodes {
   }
 
   /**
-   * Inserts a node with a size of one leaf at a position in `#order`. Returns the number of the
-   * node.
+   * Inserts a new node, with space taken for one leaf, at the position `place` in the key order of
+   * the nodes. Returns the number of the node.
    */
   #addNode(place: number): number {
     const node = this.#unused.pop() ?? this.#nodes

@@ -89,7 +89,10 @@ export class KeyComparator {
     return head >>> 0
   }
 
-  /** Returns the `head` of the key of the entry at `address`. */
+  /**
+   * Returns four bytes of the key of the entry at `address`, those after the first `skipped`, as a
+   * number that sorts like these bytes.
+   */
   storedHead(address: number, skipped: number): number {
     const start = this.#records.keyStart(address)
     return this.head(this.#records.bytesOf(address), start, start + this.#records.keyLength(address), skipped)

@@ -21,11 +21,14 @@ import type { SortedIndex } from './sorted-index.ts'
  */
 const MAX_SELECTED = 32_768
 /**
- * The number of smallest matching keys that a search of the reversed index keeps. It is more than a
- * page.
+ * A search of the index of reversed keys finds its matches out of order, and keeps only this many
+ * of the smallest ones. That is more than one page of results.
  */
 const KEPT = 128
-/** The number of keys in a page that the cost estimate of a search assumes. */
+/**
+ * The number of keys per page of results that a search assumes when it estimates which index is
+ * cheaper.
+ */
 const PAGE = 100
 
 type Visit = (entry: Entry, slot: number) => boolean
@@ -46,8 +49,8 @@ export class KeySearch {
     if (suffix.length === 0 || backward === null) return this.#descend(forward, query, nowMs, maxSteps, visit)
     const withSuffix = backward.estimate(suffix)
     if (withSuffix === 0) return null
-    // Estimate how many keys a forward scan reads for one page, if the keys with the suffix are
-    // distributed evenly.
+    // Estimate how many keys a scan in key order must read to fill one page of results, assuming
+    // that the keys with the suffix are spread evenly.
     const walked = Math.min(forward.estimate(prefix), (PAGE * this.#indexes.entries) / withSuffix)
     if (withSuffix <= MAX_SELECTED && withSuffix <= walked) return this.#select(backward, query, nowMs, maxSteps, visit)
     return this.#descend(forward, query, nowMs, maxSteps, visit)
@@ -57,8 +60,9 @@ export class KeySearch {
     const { prefix, suffix, after } = query
     const { records } = this.#indexes
     const resumes = after !== null && compareBytes(after, 0, after.length, prefix, 0, prefix.length) >= 0
-    // Resume at the smallest key above `after`, which is `after` followed by a zero byte. If
-    // `after` is beyond the prefix, the search is complete.
+    // Resume at the smallest possible key above `after` (the last key of the previous call), which
+    // is `after` followed by a zero byte. If `after` sorts behind all keys with the prefix, the
+    // search is complete.
     if (resumes && !startsWith(after, 0, after.length, prefix)) return null
     const from = resumes ? Buffer.concat([after, Buffer.alloc(1)]) : prefix
     const passes = (address: number): boolean =>
@@ -76,8 +80,8 @@ export class KeySearch {
     const { records } = this.#indexes
     let kept: number[] = []
     /**
-     * The address of the largest key in `kept`, once larger matches have been dropped. 0 before
-     * that.
+     * Once `kept` has been cut down to the smallest matches, this is the address of the largest one
+     * that remains. 0 before that.
      */
     let last = 0
     const sort = (): void => {

@@ -11,8 +11,8 @@ import type { KeyComparator } from './key-comparator.ts'
 
 export const LEAF_REFERENCES = 254
 /**
- * The sorted index that a leaf belongs to. An unused leaf has `Spare` plus its position in the list
- * of spare leaves.
+ * Says which sorted index a leaf belongs to. An unused leaf instead stores `Spare` plus its
+ * position in the list of spare leaves.
  */
 export const LeafOwner = { Forward: 0, Reversed: 1, Spare: 2 } as const
 /**
@@ -74,15 +74,18 @@ export class Leaves {
     counts[at] = last - first
   }
 
-  /** Replaces `from` by `to`, which has the same key. `from` must be in the leaf. */
+  /**
+   * Replaces the entry address `from`, which must be in the leaf, by the address `to` of an entry
+   * with the same key.
+   */
   replace(at: number, from: number, to: number): void {
     const words = this.#wordsAt(at)
     words[placeOf(words, this.#firstWordAt(at), from)] = to
   }
 
   /**
-   * Moves the entries of the leaf `at` from position `place` on to the end of the leaf `target`,
-   * which is empty or has smaller keys.
+   * Moves the last entries of the leaf `at`, starting at position `place`, and appends them to the
+   * leaf `target`. That leaf must be empty or have only smaller keys.
    */
   moveFrom(at: number, place: number, target: number): void {
     const { counts, sorted } = this.#directory

@@ -17,13 +17,16 @@ const MAX_TRIES = 500
 /** Number of entries that one call examines, which takes a few milliseconds. */
 const MAX_LOOKS = 20_000
 /**
- * Entries after a large gap between hashes would be picked too often. Skipping a random number of
- * entries, up to this many, evens that out.
+ * A search that starts at a random hash would favour entries that follow a large gap between
+ * hashes. To even that out, it skips a random number of entries, up to this many.
  */
 const MAX_SKIPPED = 1_000
 const HASHES = 2 ** 32
 
-/** Results of `sample` that are no address: there is no key, or the search needs another call. */
+/**
+ * The special results of `sample`: there is no key, or the search needs another call. Any other
+ * result is the address of an entry.
+ */
 export const NO_KEY = 0
 export const UNFINISHED = -1
 

@@ -23,7 +23,10 @@ import { TableCursor } from './table-cursor.ts'
 export const PREFIX_INDEX = 1
 export const SUFFIX_INDEX = 2
 
-/** Keys that are added in random order fill a leaf to ln 2 on average. */
+/**
+ * The average number of entries in a leaf. Keys that are added in random order fill the leaves of a
+ * B+ tree to ln 2, about 69 %.
+ */
 const ENTRIES_PER_LEAF = 176
 /** The average memory of an entry in both indexes. */
 export const SEARCH_INDEX_BYTES: number = (2 * LEAF_GRANULES * GRANULE_BYTES) / ENTRIES_PER_LEAF
@@ -79,7 +82,7 @@ export class SearchIndexes {
     return this.#suffix.cursor.isAtEnd ? this.#suffix.index : null
   }
 
-  /** Memory outside the arena. */
+  /** The memory of the inner nodes of both indexes, which are allocated outside the arena. */
   get directoryBytes(): number {
     return this.#prefix.index.directoryBytes + this.#suffix.index.directoryBytes
   }
@@ -131,8 +134,8 @@ export class SearchIndexes {
   }
 
   /**
-   * Frees the spare leaves that are not needed. Keeps one extra, which a full store would soon
-   * allocate again.
+   * Frees the spare leaves that are not needed. One surplus leaf is kept, because a full store
+   * would otherwise free and allocate a leaf again and again.
    */
   trim(): void {
     while (this.#spare.length > this.#wantedSpare + 1) this.#arena.free(this.#spare.pop() as number)
@@ -174,8 +177,8 @@ export class SearchIndexes {
   }
 
   /**
-   * Empties the indexes when the arena is reset. An index that was complete still counts as
-   * complete.
+   * Empties the indexes when the arena is reset. An index that was fully built needs no rebuilding,
+   * because the store is now empty too.
    */
   clear(): void {
     for (const { index } of this.#parts) index.clear()
@@ -198,8 +201,8 @@ export class SearchIndexes {
   }
 
   /**
-   * Allocates a leaf beyond the memory limit, for an index whose leaves are emptier than expected.
-   * The store later shrinks to its limit again.
+   * Allocates a leaf beyond the memory limit. That is necessary if an index that is being built
+   * needs more leaves than were reserved for it. The store later shrinks to its limit again.
    */
   #allocateAboveLimit(): number {
     const arena = this.#arena

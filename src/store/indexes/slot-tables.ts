@@ -19,9 +19,10 @@ import { GRANULE_BYTES } from '../memory/segments.ts'
 const MAX_BUCKET = 1024
 const MIN_CAPACITY = 2
 /**
- * The layout of a bucket in 32-bit words. Word 1 has the slot and, in its low 5 bits, the depth.
- * Word 2 is the number of entries, and word 3 the lowest hash of the bucket's range. The pairs of
- * hash and address start at word 4.
+ * The layout of a bucket in 32-bit words. Word 1 has the slot and, in its low 5 bits, the depth:
+ * the number of leading hash bits that all entries of the bucket share. Word 2 is the number of
+ * entries, and word 3 the lowest hash of the bucket's range. The pairs of hash and address start at
+ * word 4.
  */
 const OWNER = 1
 const COUNT = 2
@@ -29,7 +30,10 @@ const BASE = 3
 export const PAIRS = 4
 const DEPTH_BITS = 31
 const SLOT_SHIFT = 5
-/** For each depth, 1 divided by the number of hashes that a bucket of this depth covers. */
+/**
+ * For each bucket depth (the number of leading hash bits that select the bucket), 1 divided by the
+ * number of hash values that such a bucket covers.
+ */
 const SHARES = Float64Array.from({ length: 32 }, (_, depth) => 2 ** (depth - 32))
 
 /**
@@ -51,7 +55,7 @@ export class SlotTables {
    * to a bucket. Several positions can have the same bucket.
    */
   readonly #directories = new Map<number, Uint32Array>()
-  /** Memory outside the arena that grows with the entries. */
+  /** The memory of the bucket directories, which are allocated outside the arena. */
   directoryBytes = 0
 
   constructor(arena: Arena, records: RecordLayout) {
@@ -94,8 +98,9 @@ export class SlotTables {
   }
 
   /**
-   * The address of an entry for a random `position` in [0, 1), or 0 if its bucket is empty. All
-   * entries of the slot are about equally likely.
+   * Returns the address of the slot's entry at the relative `position` in [0, 1), or 0 if the
+   * bucket there is empty. With a random position, all entries of the slot are about equally
+   * likely.
    */
   entryAt(slot: number, position: number): number {
     const only = this.slots[2 * slot] as number
@@ -239,7 +244,10 @@ export class SlotTables {
     this.#arena.setType(block, BlockType.Bucket)
   }
 
-  /** Moves the upper half of a bucket's range to a new bucket. */
+  /**
+   * Splits a bucket: the entries in the upper half of its hash range move to a new bucket in
+   * `block`.
+   */
   #split(bucket: number, block: number): void {
     const words = this.#arena.wordsOf(bucket)
     const first = this.#arena.wordAt(bucket)
@@ -264,7 +272,10 @@ export class SlotTables {
     this.#arena.shrink(block, granulesFor(grown(count - kept)))
   }
 
-  /** Extends the directory of a slot so that it distinguishes buckets of this depth. */
+  /**
+   * Enlarges the bucket directory of a slot, if necessary, so that it selects buckets by the top
+   * `depth` bits of a hash.
+   */
   #deepen(slot: number, depth: number): void {
     const old = this.#directories.get(slot)
     if (old !== undefined && old.length >= 2 ** depth) return
@@ -277,7 +288,10 @@ export class SlotTables {
     this.slots[2 * slot] = 0
   }
 
-  /** Replaces all references to a bucket by `to`, which has the same range. */
+  /**
+   * Replaces all references to a bucket by references to the bucket `to`, which covers the same
+   * range of hashes.
+   */
   #redirect(bucket: number, to: number): void {
     const words = this.#arena.wordsOf(bucket)
     const first = this.#arena.wordAt(bucket)

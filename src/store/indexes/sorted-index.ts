@@ -42,7 +42,7 @@ export class SortedIndex {
     this.#leaves = new Leaves(arena, records, this.#comparator, this.#directory)
   }
 
-  /** Memory outside the arena. */
+  /** The memory of the inner nodes, which are allocated outside the arena. */
   get directoryBytes(): number {
     return this.#directory.bytes
   }
@@ -128,9 +128,10 @@ export class SortedIndex {
 
   /**
    * Scans the keys with `prefix` in order, starting at `from`, and calls `visit` for each entry
-   * that `passes` accepts. Stops when `visit` returns false or after `maxLooks` entries, and
-   * returns the address of the last one, or 0 at the end. The callbacks must not change the index.
-   * Set `few` if few matches are expected, to avoid sorting leaves. Not for the reversed index.
+   * that `passes` accepts. Stops when `visit` returns false or after `maxLooks` entries. Returns
+   * the address of the entry at which it stopped, or 0 if the scan is complete. The callbacks must
+   * not change the index. Set `few` if few matches are expected, to avoid sorting leaves. Must not
+   * be called on the index of reversed keys.
    */
   scan(
     prefix: Bytes,
@@ -235,7 +236,9 @@ export class SortedIndex {
     }
   }
 
-  /** Adds a leaf with one entry after another one. */
+  /**
+   * Adds a new leaf after the leaf with the index `after`, and puts the entry at `address` into it.
+   */
   #begin(leaf: number, after: number, address: number): void {
     const at = this.#open(leaf, after, address)
     this.#leaves.append(at, address)

@@ -20,8 +20,8 @@ const MIN_BUCKETS = 64
 const NEXT = 1
 const PREVIOUS = 2
 /**
- * Marks a link as unused. If two tags of a record have the same bucket, only the first link is in
- * that bucket's list.
+ * Marks a link as unused. A record has one link for each of its tags. If two of its tags hash to
+ * the same bucket, only the first link joins that bucket's list, and the second is unused.
  */
 const NO_BUCKET = 0xffffffff
 
@@ -30,7 +30,10 @@ export class TagIndex {
   readonly #buckets: number
   #heads = new Uint32Array(0)
   readonly #hashes = new Float64Array(MAX_TAGS)
-  /** The bucket whose list `next` is reading, and the address of the next entry in it. */
+  /**
+   * The state of the iteration over a tag's entries: the bucket that is being read, and the address
+   * of the next entry in its list.
+   */
   #bucket = NO_BUCKET
   #cursor = 0
 
@@ -45,15 +48,18 @@ export class TagIndex {
   }
 
   /**
-   * Starts to iterate over the entries that have a tag. Entries with other tags in the same bucket
-   * are included.
+   * Starts to iterate over the entries that have the tag with this hash. The iteration also returns
+   * entries whose tags only share the same bucket.
    */
   begin(hash: number): void {
     this.#bucket = this.#bucketOf(hash)
     this.#cursor = this.#heads[this.#bucket] ?? 0
   }
 
-  /** The next entry after `begin`, or 0 at the end. Entries may be removed and moved meanwhile. */
+  /**
+   * Returns the next entry of the iteration that `begin` has started, or 0 at the end. Entries may
+   * be removed or moved between two calls.
+   */
   next(): number {
     const address = this.#cursor
     if (address === 0) this.#bucket = NO_BUCKET

@@ -57,8 +57,9 @@ export class Arena extends Segments {
   readonly #free = new FreeLists(this)
   #emptySegments = 0
   /**
-   * The block that `lengthen` is evacuating. `free` only notes its release, so that the block can
-   * join the cleared extent.
+   * The block that `lengthen` is currently emptying. `free` does not put this block on a free list,
+   * but only sets `#condemnedFreed`, so that `lengthen` can append the block to the space that it
+   * has cleared.
    */
   #condemned = 0
   #condemnedFreed = false
@@ -74,8 +75,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Changes the limit. After a lower one, the owners of blocks must free memory until `isOverLimit`
-   * is false.
+   * Changes the memory limit. After the limit was lowered, the callers must free blocks until
+   * `isOverLimit` is false.
    */
   setLimit(limitBytes: number): void {
     this.limitGranules = Math.floor(limitBytes / GRANULE_BYTES)
@@ -86,12 +87,18 @@ export class Arena extends Segments {
     return this.takenGranules > this.limitGranules
   }
 
-  /** The total free memory below the limit, which may be fragmented. Negative above the limit. */
+  /**
+   * The total free memory below the limit, which may be fragmented. Negative if the used memory
+   * exceeds the limit.
+   */
   get spareGranules(): number {
     return this.#free.granules + this.limitGranules - this.takenGranules
   }
 
-  /** The largest block that shares a segment with others. */
+  /**
+   * The size of the largest block that shares a segment with other blocks. A larger block gets a
+   * segment of its own.
+   */
   get sharedGranules(): number {
     return this.segmentGranules >>> 1
   }
@@ -116,8 +123,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Allocates a block of at least `granules` with the type `Held`, or returns 0. Its content after
-   * the header word is undefined.
+   * Allocates a block of at least `granules`, or returns 0. The block has the type `Held` (no
+   * content yet), and its bytes after the header word are undefined.
    */
   allocate(granules: number): number {
     if (granules > this.sharedGranules) return this.#allocateOwn(granules)
@@ -125,7 +132,10 @@ export class Arena extends Segments {
     return block === 0 && this.#addShared(granules) ? this.allocateFree(granules) : block
   }
 
-  /** Like `allocate`, but adds no segment. */
+  /**
+   * Allocates a block of at least `granules` from the existing segments, or returns 0. Unlike
+   * `allocate`, it never adds a segment.
+   */
   allocateFree(granules: number): number {
     const wanted = Math.max(granules, MIN_GRANULES)
     const block = this.#free.find(wanted)
@@ -195,8 +205,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Splits a used block after `granules`, if the rest is large enough to be a block. The rest gets
-   * the type `Held`. Returns the length of the first part.
+   * Splits a used block after `granules`, if the rest is large enough to be a block. The rest stays
+   * allocated, with the type `Held` (no content). Returns the length of the first part.
    */
   split(address: number, granules: number): number {
     const size = this.sizeOf(address)
@@ -265,14 +275,17 @@ export class Arena extends Segments {
     return true
   }
 
-  /** The total length of all blocks in the segment of a block. */
+  /**
+   * Returns the total length of all blocks, used or free, in the segment that contains `address`.
+   */
   blockGranulesAt(address: number): number {
     return (this.wordsOf(address).length >>> 1) - 2
   }
 
   /**
-   * Returns where an extent that includes this block starts: at the free block directly before it,
-   * or else at the block itself. With `fromStart`, returns the first block of the segment.
+   * Returns the address at which to start clearing adjacent blocks so that this block is included:
+   * that of the free block directly before it if there is one, or else its own. With `fromStart`,
+   * returns the first block of the segment.
    */
   extentStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
@@ -303,10 +316,11 @@ export class Arena extends Segments {
   }
 
   /**
-   * Extends the cleared block at `start`, which has `cleared` granules, until it has `granules`.
-   * Returns its new length, which is shorter if the segment ends or a block cannot be freed.
-   * `evacuate` frees a used block, for example by moving its entry, and returns whether it did. The
-   * cleared block has the type `BlockType.Held` and can be extended again. O(blocks in the way).
+   * Extends a region of emptied blocks, which begins at `start` and has `cleared` granules so far,
+   * until it has `granules`. Returns the region's new length, which is shorter than requested if
+   * the segment ends or a block cannot be freed. `evacuate` frees a used block, for example by
+   * moving its entry, and returns whether it did. The region is one block of the type
+   * `BlockType.Held`, and can be extended again. O(blocks in the way).
    */
   lengthen(
     start: number,
@@ -361,8 +375,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Returns the length of a new shared segment for a block of `wanted` granules, or 0 if the limit
-   * leaves too little.
+   * Returns the length of a new shared segment for a block of `wanted` granules, or 0 if too little
+   * memory is left below the limit.
    */
   #newSharedGranules(wanted: number): number {
     const granules = Math.min(this.segmentGranules, this.limitGranules - this.takenGranules)

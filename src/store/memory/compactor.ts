@@ -1,18 +1,19 @@
 /**
  * Compactor: joins scattered free memory by moving blocks. It removes nothing.
  *
- * A gap passes through the segment with the highest share of free memory, and absorbs its free
- * blocks. A used block in the way moves to a free block elsewhere. If none is large enough, the
- * block slides to the other side of the gap, which needs no free memory. New blocks are cut from
- * the gap. A gap that reaches the end is cut off its segment, so that its memory can become part of
- * a new one. When the caller needs a small block and the gap has already provided one, the gap is
- * freed instead.
+ * The compactor keeps one empty block, the gap, and pushes it through the segment with the highest
+ * share of free memory. The gap absorbs the free blocks that it meets. A used block in the way
+ * moves to a free block elsewhere. If none is large enough, the used block slides to the other side
+ * of the gap, which needs no free memory. New blocks are cut from the gap. When the gap reaches the
+ * end of the segment, the segment is shortened by the gap, so that this memory can become part of a
+ * new segment. If the caller needs only a small block and the gap has already provided one, the gap
+ * is simply freed instead.
  *
- * So any block can be provided if that much memory is free, apart from `MIN_FREE_SHARE` of each
- * segment. The work can be interrupted after each block.
+ * So a block of any size can be provided if that much memory is free, not counting up to
+ * `MIN_FREE_SHARE` of each segment. The work can be interrupted after each block.
  *
- * When the work pauses, a minimal part of the gap stays allocated to mark the position. A new pass
- * would begin at the start of a segment, and slide the compacted blocks again.
+ * When the work pauses, a minimal part of the gap stays allocated to mark the position. Without
+ * that mark, the work would restart at the beginning of a segment and move the same blocks again.
  */
 import { type Arena, type BlockType, MIN_GRANULES } from './arena.ts'
 import { PAGE_GRANULES } from './segments.ts'
@@ -38,14 +39,18 @@ export class Compactor {
    */
   #gap = 0
   /**
-   * The size of the gap. This memory is free for new blocks, although the arena counts it as used.
+   * The size of the gap in which the compactor collects free memory. New blocks can be cut from the
+   * gap, although the arena counts it as used.
    */
   gapGranules = 0
-  /** Whether a block was allocated from the gap during the current pass over a segment. */
+  /**
+   * Whether a block was allocated from the gap (the collected free memory) during the current pass
+   * over a segment.
+   */
   #hasServed = false
   /**
-   * The temporary copy of a block that is sliding to the other side of the gap. Valid while
-   * `#liftedType` is not null.
+   * The address of the temporary copy of a block that is being moved from behind the gap of
+   * collected free memory to its front. Valid while `#liftedType` is not null.
    */
   #lifted = 0
   #liftedType: BlockType | null = null
@@ -62,7 +67,10 @@ export class Compactor {
     return this.#isInGap(granules) || this.#arena.hasBlock(granules)
   }
 
-  /** Like `Arena.allocate`, but also uses the gap. */
+  /**
+   * Allocates a block like `Arena.allocate`, but may also cut it from the gap, the free memory that
+   * the compactor has collected.
+   */
   allocate(granules: number): number {
     if (!this.#isInGap(granules)) return this.#arena.allocate(granules)
     const free = this.#arena.allocateFree(granules)
@@ -72,8 +80,9 @@ export class Compactor {
   }
 
   /**
-   * Moves the gap past one block, or ends its pass over a segment. Returns the work done: 1, plus 1
-   * for each copied page. Returns 0 if no segment is worth compacting.
+   * Moves the gap of collected free memory past one block, or ends the pass over a segment. Returns
+   * the work done: 1, plus 1 for each copied page. Returns 0 if no segment is worth compacting.
+   * `isForSmall` says that the caller needs only a small block.
    */
   step(isForSmall: boolean): number {
     const arena = this.#arena
@@ -88,14 +97,20 @@ export class Compactor {
     return this.#cost
   }
 
-  /** Frees the gap, except for a minimal block that marks where the pass continues. */
+  /**
+   * Returns the collected free memory (the gap) to the arena, except for a minimal block that marks
+   * where compaction continues.
+   */
   pause(): void {
     if (this.gapGranules === 0) return
     this.#arena.shrink(this.#gap, MIN_GRANULES)
     this.gapGranules = this.#arena.sizeOf(this.#gap)
   }
 
-  /** If `block` is the gap: frees it, ends the pass and returns true. */
+  /**
+   * If `block` is the gap in which the compactor collects free memory, frees it, ends the pass over
+   * its segment and returns true. Otherwise returns false.
+   */
   release(block: number): boolean {
     if (this.gapGranules === 0 || block !== this.#gap) return false
     this.#arena.free(block)
@@ -112,7 +127,10 @@ export class Compactor {
     return granules + MIN_GRANULES <= this.gapGranules && granules <= this.#arena.sharedGranules
   }
 
-  /** Opens the gap at the first block that is free or can move to a free one. */
+  /**
+   * Starts to compact the emptiest segment, at its first block that is free or can be moved to a
+   * free block. Returns false if no segment is worth compacting.
+   */
   #begin(): boolean {
     const arena = this.#arena
     this.#gap = arena.emptiestSegment(MIN_FREE_SHARE)

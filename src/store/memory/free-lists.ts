@@ -9,8 +9,8 @@ import type { Segments } from './segments.ts'
 
 const LIST_COUNT = 512
 /**
- * The size class of a request also has blocks that are too short. `find` tries this many of its
- * blocks before it uses a larger class.
+ * The free list for a requested length covers a range of lengths, so some of its blocks may be too
+ * short. `find` tries this many of them before it takes a block from a list of longer ones.
  */
 const TRIES = 4
 
@@ -33,8 +33,8 @@ export class FreeLists {
   }
 
   /**
-   * Makes room for the counter of a segment. Must be called before the segment's first block is
-   * added.
+   * Enlarges the array of per-segment counters of free memory, if necessary. Must be called before
+   * the segment's first free block is added.
    */
   addSegment(segment: number): void {
     if (segment < this.#granulesIn.length) return

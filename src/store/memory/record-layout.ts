@@ -32,8 +32,8 @@ const NEXT = 8
 const PREVIOUS = 9
 
 /**
- * The words of a record that `prefetch` reads. They are within the segment even for the shortest
- * entry, because another granule follows every entry.
+ * The positions of the two words of a record that `prefetch` reads. Even for the shortest entry
+ * they are inside the segment, because at least 8 more bytes follow every entry.
  */
 const HEAD_WORD = 4
 const KEY_WORD = 9
@@ -42,7 +42,7 @@ const GRANULE_SHIFT = Math.log2(GRANULE_BYTES)
 const HEADER_BYTES = 24
 const TEMPORARY_BYTES = 16
 
-/** The kind of the value has three bits. */
+/** The mask for the three bits that hold the kind of the value, such as string or list. */
 const KIND_BITS = 7
 const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
@@ -131,9 +131,10 @@ export class RecordLayout {
 
   /**
    * The fast path for replacing an entry in place. The old and the new entry must have the same
-   * writer, both or neither must expire, and neither may have tags or be a tombstone. The new one
-   * must need a block of the same size, or its value must be in place already. Otherwise returns
-   * false without any change. `replaced` gets the old stamp.
+   * writer, both or neither must expire, and neither may have tags or be a tombstone. The new entry
+   * must need a block of the same size, or its value must already be in the block. If any condition
+   * fails, returns false and changes nothing. On success, the stamp of the old entry is written to
+   * `replaced`.
    */
   overwrite(address: number, entry: Entry, writer: number, replaced: Stamped): boolean {
     const arena = this.#arena
@@ -184,8 +185,8 @@ export class RecordLayout {
   }
 
   /**
-   * Whether the value of `entry` is the very memory of the stored value, as after a change in
-   * place.
+   * Whether the value of `entry` is not a copy but points at the value of the record at `address`.
+   * That is the case after a command has changed the stored value in place.
    */
   hasValue(address: number, { value, valueStart }: Entry): boolean {
     return value === this.bytesOf(address) && valueStart === this.keyStart(address) + this.keyLength(address)
@@ -236,7 +237,10 @@ export class RecordLayout {
     return (this.#word(address, VALUE) & TAGGED_BIT) !== 0
   }
 
-  /** Returns the position of the record's first tag link in `wordsOf`. The entry must have tags. */
+  /**
+   * Returns the index of the record's first tag link among the 32-bit words of its segment. The
+   * entry must have tags.
+   */
   firstTagLink(address: number): number {
     return this.#afterValue(address) + 1
   }
@@ -251,8 +255,8 @@ export class RecordLayout {
 
   /**
    * Reads one word of the header and one of the key of each entry in `addresses[from, to)`, to load
-   * them into the CPU cache. Independent reads overlap in the processor, so this takes a tenth of
-   * the time that the key comparisons would otherwise wait for memory.
+   * them into the CPU cache. The CPU overlaps these independent reads. Without them, the following
+   * key comparisons would wait for memory one by one, which takes ten times as long.
    */
   prefetch(addresses: Uint32Array, from: number, to: number): void {
     const { words: segments, shift, mask } = this.#arena
@@ -282,17 +286,20 @@ export class RecordLayout {
     return this.#word(address, KEY) >>> WRITER_SHIFT
   }
 
-  /** Milliseconds of the version. */
+  /** Returns the timestamp of the entry's version, in ms since 1970. */
   msOf(address: number): number {
     return (this.#word(address, MS_HIGH) & 0xffff) * 2 ** 32 + this.#word(address, MS_LOW)
   }
 
-  /** Counter of the version. */
+  /** Returns the counter of the entry's version, which orders versions within one millisecond. */
   counterOf(address: number): number {
     return this.#word(address, MS_HIGH) >>> 16
   }
 
-  /** Returns the position in `wordsOf` of the first word after the record's value. */
+  /**
+   * Returns the index of the first word after the record's value, among the 32-bit words of its
+   * segment.
+   */
   #afterValue(address: number): number {
     const words = this.wordsOf(address)
     const at = (address & this.#arena.mask) << 1
@@ -343,8 +350,8 @@ export class RecordLayout {
   }
 
   /**
-   * Returns the next entry in the same ring of the expiry wheel. Only tombstones and entries with
-   * an expiry have one.
+   * Returns the next entry in the same circular list of the expiry wheel. Only tombstones and
+   * entries with an expiry are in such a list.
    */
   nextOf(address: number): number {
     return this.#word(address, NEXT)

@@ -53,7 +53,7 @@ export class Segments {
     return this.words[address >>> this.shift] as Uint32Array
   }
 
-  /** The position of an address in `wordsOf`. */
+  /** Returns the index of a block's first word among the 32-bit words of its segment. */
   wordAt(address: number): number {
     return (address & this.mask) << 1
   }
@@ -84,7 +84,10 @@ export class Segments {
     garbage.discard(words.buffer)
   }
 
-  /** The address of the only block of the scratch segment. */
+  /**
+   * The address of the only block of the scratch segment, which holds a block temporarily while it
+   * is moved.
+   */
   protected get scratchBlock(): number {
     if (this.words[SCRATCH] === NO_WORDS) this.#provide(SCRATCH, this.segmentGranules)
     return SCRATCH * this.segmentGranules + 1

@@ -1,6 +1,6 @@
 /**
- * Writer ids: a 14-bit number for each member whose versions are stored. A number is reused after
- * the last entry with it is gone.
+ * Writer ids: maps the name of each member that wrote a stored entry to a 14-bit number, which
+ * records store instead of the name. A number is reused after the last entry with it is gone.
  */
 import assert from 'node:assert/strict'
 
