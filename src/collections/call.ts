@@ -1,10 +1,11 @@
 /**
- * The parts of a collection command: what it gets, and what it returns.
+ * The input and output of a command on a collection.
  *
- * Commands run at the primary of their key and again, with the same arguments, at replicas that
- * have a copy of the same version. So a command depends on nothing but its arguments and the
- * collection. A command that chooses items at random gets random numbers as arguments, and sets
- * `effect` to a command that names the chosen items. So does a command that uses the time.
+ * A command runs at the primary of its key, and again with the same arguments at each replica that
+ * has the same version of the collection. So a command must depend only on its arguments and the
+ * collection. A command that chooses items at random gets the random numbers as arguments. Such a
+ * command, or one that uses the time, sets `effect` to a deterministic command that replicas
+ * execute instead.
  */
 
 import { ByteWriter } from '../lib/bytes.ts'
@@ -21,8 +22,8 @@ import { StringReader, writeNull, writeString } from './item-encoding.ts'
 export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
 /**
- * The limit for the reply to a pop. The reply must fit into a message between members and reach the
- * client, or the popped items are lost.
+ * The most bytes that a pop may return. A longer reply would not fit into a message between
+ * members, so the items would be removed but never reach the client.
  */
 const MAX_POPPED_BYTES = 60 * 1024 * 1024
 /**
@@ -81,9 +82,9 @@ export class Call {
   }
 
   /**
-   * Whether the results plus `frameBytes` of RESP framing are too long for a reply. A pop checks
-   * this before it removes its items, because framing makes millions of short items several times
-   * as long.
+   * Whether the results, plus `frameBytes` of RESP framing, are too long for a reply. A pop checks
+   * this before it removes its items, so that they are not lost. The framing matters because it
+   * makes a reply with millions of short items several times as long.
    */
   isTooLongToPop(frameBytes: number): boolean {
     const bytes = this.results.length + frameBytes

@@ -28,7 +28,10 @@ import { ENTRY_BYTES, HEADER_BYTES, Leaves } from './leaves.ts'
 import { indexBytesFor, indexElements } from './score-index.ts'
 import { Sequence } from './sequence.ts'
 
-/** The largest collection. It must fit into one message between elements, with some room. */
+/**
+ * The size limit of a collection. A whole collection must fit into one message between members,
+ * with some bytes to spare.
+ */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 /**
  * The limit for the items and the directory of a collection together. It leaves some bytes unused,
@@ -38,21 +41,24 @@ const FULL_BYTES = MAX_COLLECTION_BYTES - 512 * 1024
 /** Up to this size, a collection is small: it has no directory, and each change copies it. */
 const SMALL_BYTES = 1024
 /**
- * If the items average at least `itemBytes`, a linear search has few to pass, so the collection
- * keeps its small format up to `smallBytes`. A sorted set keeps it about as long as in Redis,
- * because its index is expensive.
+ * A collection whose items average at least `itemBytes` has few items for its size, so a linear
+ * search stays fast. It therefore keeps the compact small format up to `smallBytes`. A sorted set
+ * keeps that format for longer, about as long as in Redis, because the large format adds an index
+ * that takes much memory.
  */
 const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 1024 } as const
 
 /**
- * The size of a collection's value as a multiple of what it needs (`#neededFor`). Below `least`, it
- * is enlarged to `grown`. Above `most`, it is reduced to `shrunk`. Higher: more memory. Closer
- * together: more copies. Lower `least`: the leaves are compacted more often.
+ * The allocated size of a collection as a multiple of the size that it needs. If the ratio falls
+ * below `least`, the collection is reallocated at the ratio `grown`. If the ratio rises above
+ * `most`, it is reallocated at `shrunk`. Higher ratios use more memory, and ratios that are closer
+ * together cause more copies. With a lower `least`, the leaves are compacted more often.
  */
 const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
 /**
- * Items that are placed by hash or score arrive in all leaves, so each leaf needs unused bytes:
- * `itemBytes` for each item, up to `share` of the collection. Lower: leaves are moved more often.
+ * In a set, hash or sorted set, a new item can land in any leaf, so every leaf needs spare bytes.
+ * The collection gets `itemBytes` of them for each item, but at most `share` of its size. Lower:
+ * leaves run full and are moved more often.
  */
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
@@ -65,8 +71,8 @@ const ITEM_COUNTS_AT = 12
 const SCORE_COUNTS_AT = 20
 
 /**
- * The size of the reused buffer for changed collections. A larger collection gets a new buffer for
- * each copy.
+ * The size of the reusable buffer into which a collection is copied to be changed. A larger
+ * collection gets a new buffer for each copy.
  */
 const MAX_KEPT_BYTES = 64 * 1024
 
@@ -86,11 +92,11 @@ export class NoRoomError extends Error {
 }
 
 export class Collection extends Leaves {
-  /** Whether the store could take a value of `bytes` that has grown by `moreBytes`. */
+  /** Whether the store has the memory for a value to grow by `moreBytes`, to a total of `bytes`. */
   mayGrow: (moreBytes: number, bytes: number) => boolean = () => true
   kind: CollectionKind = ValueKind.List
   isLarge = false
-  /** The number of items of a small collection. Its size in bytes is `used`. */
+  /** The number of items, while the collection is in the small format (a plain list of items). */
   smallItems = 0
   /** The index from element to score of a large sorted set. See `score-index.ts`. */
   readonly scores: Sequence = new Sequence(this, null)
@@ -150,8 +156,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * The approximate number of bytes by which the value will soon be enlarged. 0 unless the last
-   * command has added items and a third of the spare room is used up.
+   * Predicts by how many bytes the collection's value will soon have to be enlarged, so that the
+   * store can free memory in advance. It is 0 unless the last command has added items and at least
+   * a third of the spare bytes is used up.
    */
   get growthBytes(): number {
     if (!this.isLarge || this.#isCopied || this.content <= this.#formerContent) return 0
@@ -179,9 +186,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Whether `items` more items of together `bytes` fit without enlarging the value or leaving the
-   * small format. A command can ask with an upper bound, and count exactly only if the answer is
-   * no.
+   * Whether `items` more items with a total of `bytes` fit without enlarging the value or
+   * converting it to the large format. A command can first ask with a cheap upper bound, and
+   * compute the exact size only if the answer is no.
    */
   hasRoom(items: number, bytes: number): boolean {
     if (items === 0) return true
@@ -194,14 +201,16 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Makes room for a command's changes, and must be called before the first one. `items` is at
-   * least the number of leaves that the command may split: one for each item that it adds, moves or
-   * makes longer. `bytes` is the most by which the items are ever larger than now, and is negative
-   * if the command first removes more than it adds. Cursors stay valid unless a small collection
-   * becomes large. Further calls have no effect. Throws `NoRoomError`, which costs O(1).
+   * Makes space for a command's changes, and must be called before the first change. `items` is an
+   * upper bound for the number of leaves that the command splits: one for each item that it adds,
+   * moves or makes longer. `bytes` is the peak growth of the items during the command, and is
+   * negative if the command first removes more than it adds. Cursors stay valid unless a small
+   * collection becomes large. Further calls in the same command have no effect. Throws
+   * `NoRoomError`, in O(1), if the collection may not grow.
    *
-   * A collection that has changed in place must not grow before the next command: if the store then
-   * refused the copy, it would keep half of the changes. It never refuses a smaller value.
+   * Once a command has changed the stored value in place, it must not need a larger value. If the
+   * store refused the larger copy, the stored value would be left with half of the changes. The
+   * store never refuses a smaller value.
    */
   edit(items: number, bytes: number): void {
     if (this.#isEdited) return
@@ -217,8 +226,8 @@ export class Collection extends Leaves {
    * `buffer[start, end)` afterwards.
    */
   finish(): void {
-    // Return to the small format only at half of its limit, so that a collection does not switch
-    // back and forth.
+    // Convert back to the small format only when the collection has shrunk to half of that format's
+    // size limit, so that it does not switch back and forth.
     if (this.isLarge && this.#isSmall(2 * this.length, 2 * this.content)) this.#makeSmall()
     if (!this.isLarge) {
       this.buffer[this.start] = this.kind
@@ -270,9 +279,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Returns the size of a value with spare room by `factor`, capped at the limit for collections.
-   * Without the cap, whether items fit would depend on the collection's history, and an import
-   * could fail to rebuild it.
+   * Returns the size to allocate for a collection: `factor` times what it needs, but at most the
+   * size limit for collections. Without that cap, a collection could be refused because of its
+   * spare bytes, which depend on its history, and an import could fail to rebuild it.
    */
   #sizeFor(packedBytes: number, factor: number): number {
     return Math.max(packedBytes, Math.min(Math.ceil(factor * this.#neededFor(packedBytes)), MAX_COLLECTION_BYTES))
@@ -302,8 +311,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Returns a zeroed buffer for a value of `bytes`. From `OWN_BUFFER_BYTES` on, it has room for a
-   * record header and key, so that the store can take it over.
+   * Returns a zeroed buffer for a value of `bytes`. For a very large value, the buffer has extra
+   * bytes for a record header and the key, so that the store can use the buffer itself instead of
+   * copying it.
    */
   #zeros(bytes: number): Buffer {
     if (bytes <= MAX_KEPT_BYTES) return this.#copy.fill(0, 0, bytes)
@@ -359,8 +369,8 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Converts a small collection to the large format, with room for `items` more items of together
-   * `bytes`.
+   * Converts a small collection to the large format, with space for `items` more items that have a
+   * total of `bytes`.
    */
   #enlarge(items: number, bytes: number): void {
     const small = Buffer.from(this.buffer.subarray(this.smallStart, this.start + this.used))

@@ -27,14 +27,14 @@ export const HashCommand = codes('HashCommand', {
   /** Returns all fields and values. */
   All: 6,
   /**
-   * Adds an integer or a fraction to the value of a field, and returns the sum. Arguments: field,
-   * amount.
+   * Adds an integer or a floating-point number to the value of a field, and returns the sum.
+   * Arguments: field, amount.
    */
   Increment: 7,
   IncrementFloat: 8,
-  /** Returns a page of items, with the arguments of `scanItems`. */
+  /** Returns one page of fields and values (HSCAN). The arguments are described at `scanItems`. */
   Scan: 9,
-  /** Returns random items, with the arguments of `randomItems`. */
+  /** Returns random fields (HRANDFIELD). The arguments are described at `randomItems`. */
   Random: 10,
 })
 export type HashCommand = CodeOf<typeof HashCommand>
@@ -82,8 +82,8 @@ const stored = new Entry()
 const amount = new Entry()
 
 /**
- * Builds HINCRBY or HINCRBYFLOAT from the function `sum`. `invalid` is the error for a stored value
- * that is no such number.
+ * Builds HINCRBY or HINCRBYFLOAT from the function `sum`. `invalid` is the error to return if the
+ * field's stored value is not a number of the required type.
  */
 function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionCommand['run'] {
   return (call) => {

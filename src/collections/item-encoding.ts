@@ -42,12 +42,12 @@ export function stringBytes(length: number): number {
   return length + (length < NULL_MARK ? 1 : LONG_HEADER_BYTES)
 }
 
-/** The position of the content of the string at `at`. */
+/** Returns the position of the first content byte of the length-prefixed string at `at`. */
 export function contentStart(buffer: Buffer, at: number): number {
   return buffer[at] === LONG_MARK ? at + LONG_HEADER_BYTES : at + 1
 }
 
-/** The end of the string at `at`. */
+/** Returns the position after the length-prefixed string at `at`. */
 export function stringEnd(buffer: Buffer, at: number): number {
   const length = buffer[at] as number
   return length === LONG_MARK ? at + LONG_HEADER_BYTES + uint32At(buffer, at + 1) : at + 1 + length
@@ -58,7 +58,10 @@ export function writeString(writer: ByteWriter, bytes: Buffer, start: number = 0
   putString(writer.buffer, at, bytes, start, end)
 }
 
-/** Writes a string to `buffer[at]`, which must have room. Returns its end. */
+/**
+ * Writes a length-prefixed string at `buffer[at]`, and returns the position after it. The buffer
+ * must be long enough.
+ */
 export function putString(buffer: Buffer, at: number, bytes: Buffer, start: number, end: number): number {
   const length = end - start
   let to = at + 1
@@ -117,7 +120,7 @@ export class StringReader {
     return this
   }
 
-  /** Moves before the first string again. */
+  /** Moves the reader back to the start, so that `next` reads the first string again. */
   rewind(): void {
     this.end = this.#first
   }

@@ -32,15 +32,18 @@ export function allItems({ collection, results }: Call): null {
   return null
 }
 
-/** Calls `Collection.edit` for the remaining arguments, which are items of a set or a hash. */
+/**
+ * Makes space in the collection for the items in the remaining arguments, before they are added to
+ * a set or a hash.
+ */
 export function editForItems({ args, collection }: Call): void {
   const { items } = collection
   const { buffer, end: first } = args
   const count = args.count() >>> (items.hasValues ? 1 : 0)
   let bytes = args.remainingBytes
   if (collection.length > 0 && !collection.hasRoom(count, bytes)) {
-    // Items that replace existing ones need less room, so subtract those before the value is
-    // enlarged.
+    // An item that replaces an existing one reuses its bytes. Subtract those bytes, so that the
+    // value is not enlarged needlessly.
     while (args.hasMore) {
       const { at, start, end } = args.next()
       if (items.hasValues) args.next()
@@ -52,8 +55,8 @@ export function editForItems({ args, collection }: Call): void {
 }
 
 /**
- * Removes the items whose keys are the arguments, and returns their number in `count`. Not for
- * sorted sets.
+ * Removes the items whose keys are the arguments, and returns their number in `count`. Must not be
+ * used for sorted sets, whose score index it would not update.
  */
 export function removeItems(call: Call): null {
   const { args, collection } = call

@@ -30,7 +30,8 @@ export function showAsJson(entry: Entry): Entry {
   const { kind, value, valueStart, valueEnd } = entry
   if (!isCollection(kind)) return entry
   const { items } = collection.open(value, valueStart, valueEnd)
-  // The text of a large collection would not fit into the heap as one string.
+  // Write the JSON into a buffer, because the text of a large collection would not fit into the
+  // JavaScript heap as one string.
   const out = new ByteWriter(Math.ceil((valueEnd - valueStart) * TEXT_PER_STORED_BYTE))
   const write = (part: string): void => {
     const at = out.claim(Buffer.byteLength(part))

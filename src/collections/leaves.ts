@@ -41,8 +41,8 @@ export const HASH = 16
 const MAX_LEAVES = 2 ** 24
 
 /**
- * A scratch array for sorting leaves by position. Each number is the position of a block times
- * `MAX_LEAVES`, plus the index of its leaf.
+ * A scratch array for sorting leaves by position. Each number packs two values: (position of the
+ * leaf's block) x `MAX_LEAVES` + (index of the leaf).
  */
 let blockOrder = new Float64Array(0)
 
@@ -52,7 +52,10 @@ export function restOfClass(bytes: number): number {
 }
 
 export class Leaves {
-  /** During speculative execution, saves the bytes of a large collection before they change. */
+  /**
+   * Set during speculative execution. The log saves the bytes of a large collection before they
+   * change, so that the changes can be undone.
+   */
   undoLog: UndoLog | null = null
   /** The value is `buffer[start, end)`. */
   buffer: Buffer = NO_BYTES
@@ -60,12 +63,12 @@ export class Leaves {
   end = 0
   /** The end of the last block, relative to the start of the value. */
   used = 0
-  /** Size of all items. */
+  /** The total size of all items, in bytes. */
   content = 0
-  /** Number of entries in the directory. */
+  /** The number of leaves. Each leaf has one entry in the directory. */
   leaves = 0
 
-  /** The size of the value without any unused byte. */
+  /** The size that the value would have without any unused bytes: header, items and directory. */
   get packedBytes(): number {
     return HEADER_BYTES + this.content + this.leaves * ENTRY_BYTES
   }
@@ -81,8 +84,8 @@ export class Leaves {
   }
 
   /**
-   * Splits a leaf and its block after the first `items` items, which have `bytes`. The second part
-   * becomes the next leaf, with `hash` as its lowest hash. Other blocks may move. O(leaves).
+   * Splits a leaf and its block after the first `items` items, which take `bytes` bytes. The second
+   * part becomes the next leaf, with `hash` as its lowest hash. Other blocks may move. O(leaves).
    */
   split(leaf: number, bytes: number, items: number, hash: number): void {
     if (this.used + ENTRY_BYTES > this.directoryAt) this.compact(ENTRY_BYTES)
@@ -119,8 +122,8 @@ export class Leaves {
   }
 
   /**
-   * Gives a leaf room for `bytes` more, and for `extraBytes` beyond that if the value has them to
-   * spare. Other blocks may move.
+   * Enlarges the block of a leaf so that `bytes` more fit, plus up to `extraBytes` if the value has
+   * that many unused bytes. Other blocks may move.
    */
   grow(leaf: number, bytes: number, extraBytes: number): void {
     const { buffer, start } = this
@@ -150,8 +153,10 @@ export class Leaves {
   }
 
   /**
-   * Compacts the blocks, so that the gap before the directory gets `gapBytes` and at least half of
-   * the other unused bytes. The other half pads blocks to their size classes. O(size of the value).
+   * Moves the blocks of all leaves together, so that the free gap between the blocks and the
+   * directory has at least `gapBytes`. Of the remaining unused bytes, up to half stay with the
+   * blocks as padding to their size classes, and the rest also goes to the gap.
+   * O(size of the value).
    */
   compact(gapBytes: number): void {
     const { buffer, start, leaves } = this
@@ -164,8 +169,8 @@ export class Leaves {
     for (let leaf = 0; leaf < leaves; leaf++)
       blockOrder[leaf] = uint32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
     blockOrder.subarray(0, leaves).sort()
-    // Adjacent blocks are moved together as one extent, which now ends at `extentEnd` and will end
-    // at `to`.
+    // Adjacent blocks are moved with a single copy. The blocks collected so far are at
+    // `[extentStart, extentEnd)`, and will end at `to` after the move.
     let to = HEADER_BYTES
     let extentStart = to
     let extentEnd = to

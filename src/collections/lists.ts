@@ -41,9 +41,9 @@ export const ListCommand = codes('ListCommand', {
    */
   Remove: 61,
   /**
-   * Returns the positions of an element, as LPOS does. Arguments: the element, the first wanted
-   * occurrence, the most positions to return, the most elements to examine. A negative occurrence
-   * counts from the end, and a limit of 0 means none.
+   * Returns the positions of an element, as LPOS does. Arguments: the element, the occurrence to
+   * start with (RANK), the most positions to return (COUNT), and the most elements to examine
+   * (MAXLEN). A negative RANK searches from the end. A COUNT or MAXLEN of 0 means no limit.
    */
   Positions: 62,
 })
@@ -57,8 +57,9 @@ function push(isLeft: boolean): CollectionCommand['run'] {
     const { args, collection } = call
     const { items } = collection
     const bytes = args.remainingBytes
-    // Any two consecutive new leaves hold more than `LEAF_BYTES`, which bounds the number of leaves
-    // that the push adds.
+    // The first argument is an upper bound for the leaves that the push adds: at most one for each
+    // element, and about two for each `LEAF_BYTES`, because two consecutive new leaves always hold
+    // more than that together.
     collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes)
     if (isLeft) items.first()
     else items.end()
@@ -117,7 +118,7 @@ function poppedCount({ args }: Call): number {
   return args.hasMore ? args.integer() : 1
 }
 
-/** Removes items from the cursor on. */
+/** Removes `count` elements from the list, starting at the cursor. */
 function removeItems(call: Call, count: number): null {
   call.collection.edit(0, 0)
   call.collection.items.remove(count)

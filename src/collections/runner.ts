@@ -70,8 +70,9 @@ export class CommandRunner extends Call {
   }
 
   /**
-   * Applies a delta from the primary to `found`, which must have the delta's previous version. A
-   * delta without a command changes only the expiry. Returns false if the delta cannot be applied.
+   * Replays a delta (a command that the primary has executed) on the entry `found`, which must have
+   * the version that the primary had before the command. A delta without a command changes only the
+   * expiry. Returns false if the delta cannot be applied.
    */
   follow({ command, start, end }: Delta, found: Entry): boolean {
     if (start < end) {

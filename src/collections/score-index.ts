@@ -19,7 +19,8 @@ const PREFIX_BYTES = KEY_BYTES - 4
 /** The longest item of the index: a key and a double, with their lengths. */
 const MAX_ITEM_BYTES = KEY_BYTES + 10
 /**
- * A scan returns at least one element for each this many that it reads, which keeps a whole scan
+ * To find the long elements of one page, a scan may have to read many other elements. It then
+ * enlarges the page to at least one element for each this many reads, so that a whole scan stays
  * O(n). See `scanElements`.
  */
 const READS_PER_SCANNED = 32
@@ -45,14 +46,17 @@ function abbreviate(element: Buffer, start: number, end: number): Buffer {
   return abbreviation
 }
 
-/** Returns the most bytes by which the index grows for `items` new items of together `bytes`. */
+/**
+ * Returns an upper bound for the growth of the score index, in bytes, when `items` new items with a
+ * total of `bytes` are added.
+ */
 export function indexBytesFor(items: number, bytes: number): number {
   return Math.min(bytes, items * MAX_ITEM_BYTES)
 }
 
 /**
- * Moves the cursor of `scores` to an element's score, and returns whether the element exists. Also
- * works for a small sorted set. May move the cursor of `items`.
+ * Looks up an element of a sorted set, small or large, and returns whether it exists. If so, the
+ * cursor of `set.scores` is at the element's score. The cursor of `set.items` may move too.
  */
 export function findElement(set: SortedSet, element: Buffer, start: number, end: number): boolean {
   const { buffer, items, scores } = set
@@ -66,7 +70,10 @@ export function findElement(set: SortedSet, element: Buffer, start: number, end:
   return false
 }
 
-/** Moves the cursor of `items` to the element that `findElement` has just found. */
+/**
+ * Moves the cursor of `set.items`, which is ordered by score, to the element that `findElement` has
+ * just found.
+ */
 export function seekFound(set: SortedSet, element: Buffer, start: number, end: number): void {
   if (!set.isLarge || end - start < KEY_BYTES)
     set.items.seekInOrder(doubleAt(set.buffer, set.scores.keyEnd), element, start, end)
@@ -80,7 +87,7 @@ export function addToIndex({ scores }: SortedSet, element: Buffer, start: number
   scores.add(item.buffer, 0, item.length)
 }
 
-/** Adds the elements of encoded items to the index. */
+/** Adds each element in `items`, a buffer of encoded elements and scores, to the score index. */
 export function indexElements(set: SortedSet, items: Buffer): void {
   for (let at = 0; at < items.length; ) {
     const end = stringEnd(items, at)
@@ -102,11 +109,12 @@ export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
 }
 
 /**
- * Returns one page of a large sorted set, like `Sequence.scan`. `visit` gets the sequence whose
- * cursor is at the element.
+ * Scans one page of a large sorted set, like `Sequence.scan`. `visit` gets a sequence whose cursor
+ * is at the current element.
  *
- * An abbreviated element is found by reading all elements with its score and its first bytes. If
- * these are many, the call returns more than `count`, so that a whole scan stays O(n).
+ * The index has long elements only in abbreviated form. Such an element is found by reading all
+ * elements with the same score and the same first bytes. If there are many of those, the page gets
+ * more than `count` elements, so that a whole scan stays O(n).
  */
 export function scanElements(set: SortedSet, from: number, count: number, visit: (at: Sequence) => void): number {
   const { buffer, items, scores } = set
@@ -138,8 +146,9 @@ export function scanElements(set: SortedSet, from: number, count: number, visit:
 }
 
 /**
- * Calls `visit` with the cursor of `items` at each long element that has the prefix and the score
- * of the index key at `at`.
+ * Visits the long elements that an abbreviated key of the index may stand for: those with the same
+ * first bytes and the same score as the key at `at`. During `visit`, the cursor of `items` is at
+ * the element.
  */
 function readGroup({ buffer, items }: SortedSet, at: number, visit: () => void): void {
   const score = doubleAt(buffer, at + KEY_BYTES)

@@ -16,7 +16,10 @@ import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
 import { contentStart, doubleAt, putUint32, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
 import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves, restOfClass } from './leaves.ts'
 
-/** Leaves that are together shorter than this are merged when a collection is rewritten. */
+/**
+ * When a collection is rewritten, neighbouring leaves are merged if they have at most this many
+ * bytes together.
+ */
 const MERGED_BYTES = 768
 /**
  * The number of interpolation steps in the search for a hash's leaf, before it falls back to a
@@ -38,7 +41,8 @@ const movedItems = ByteWriter.scratch()
 export class Sequence {
   readonly #collection: Memory
   /**
-   * The other sequence of the collection, if its leaves come before this one's in the directory.
+   * A collection has two sequences, which share one directory of leaves. This is the other sequence
+   * if its leaves come first in that directory, and otherwise `null`.
    */
   readonly #earlier: Sequence | null
   /** Number of leaves and of items, if the collection is large. */
@@ -116,7 +120,10 @@ export class Sequence {
     return this.#read() || this.#enterNext()
   }
 
-  /** Moves to the item before. Returns false at the first one. O(items of a leaf). */
+  /**
+   * Moves the cursor to the previous item. Returns false if the cursor is at the first item.
+   * O(items of a leaf).
+   */
   previous(): boolean {
     const rank = this.#rank
     if (rank === 0 && this.#leaf === 0) return false
@@ -175,7 +182,8 @@ export class Sequence {
 
   /**
    * Moves the cursor to the item of a sorted set with the score `value` and this key, or to the
-   * place where it belongs. This is `seekFirst` without the cost of a callback for each item.
+   * place where such an item belongs. Does the same binary search as `seekFirst`, but without the
+   * cost of a callback for each item.
    */
   seekInOrder(value: number, key: Buffer, start: number, end: number): boolean {
     const collection = this.#collection
@@ -270,7 +278,7 @@ export class Sequence {
     return hashOf(this.#collection.buffer, this.keyStart, this.keyEnd)
   }
 
-  /** Inserts an item, encoded as strings, before the cursor. The cursor is at the new item then. */
+  /** Inserts an encoded item before the cursor, and moves the cursor to the new item. */
   insert(source: Buffer, start: number, end: number): void {
     if (this.#overflows(end - start)) this.#splitAtCursor(end - start)
     this.#put(source, start, end - start)
@@ -329,8 +337,9 @@ export class Sequence {
   }
 
   /**
-   * Appends encoded items to a value that is being built. They join the last leaf if both are
-   * short. Otherwise they become a new leaf, with `hash` as its lowest hash.
+   * Appends encoded items to a value that is being built. The items are added to the last leaf if
+   * the result stays within `MERGED_BYTES`. Otherwise they become a new leaf, with `hash` as its
+   * lowest hash.
    */
   appendLeaf(source: Buffer, start: number, end: number, items: number, hash: number): void {
     const collection = this.#collection
@@ -343,7 +352,7 @@ export class Sequence {
     this.#changeLength(end - start, items)
   }
 
-  /** Appends all items of a sequence that is in another value, leaf by leaf. */
+  /** Appends all items of a sequence of another collection, leaf by leaf. */
   appendAll(other: Sequence): void {
     const { buffer, start } = other.#collection
     for (let leaf = 0; leaf < other.leaves; leaf++) {
@@ -352,7 +361,10 @@ export class Sequence {
     }
   }
 
-  /** Copies all items, without the directory, to `to[at]`. Returns their end. */
+  /**
+   * Copies all items, without the directory, to `to[at]`. Returns the position after the last
+   * copied byte.
+   */
   copyItemsTo(to: Buffer, at: number): number {
     let end = at
     for (let leaf = 0; leaf < this.#leaves; leaf++) {
@@ -379,7 +391,10 @@ export class Sequence {
     return this.#collection.isLarge ? this.leaves : 1
   }
 
-  /** The index of this sequence's first leaf in the directory, which both sequences share. */
+  /**
+   * The index of this sequence's first leaf in the directory, which the two sequences of a
+   * collection share.
+   */
   get #firstLeaf(): number {
     return this.#earlier === null ? 0 : this.#earlier.leaves
   }
@@ -395,8 +410,9 @@ export class Sequence {
       const entry = this.#entryAt(leaf)
       this.#leafStart = collection.start + uint32At(collection.buffer, entry + AT)
       this.#leafEnd = this.#leafStart + uint32At(collection.buffer, entry + LENGTH)
-      // Save the leaf for undoing when the cursor enters it. That is enough, because items change
-      // only in the cursor's leaf and in new blocks.
+      // During speculative execution, save the leaf in the undo log as soon as the cursor enters
+      // it. No other leaf needs saving, because items change only in the cursor's leaf and in new
+      // blocks.
       collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.#ofLeaf(leaf, CAPACITY))
       collection.undoLog?.save(collection.buffer, entry, entry + ENTRY_BYTES)
     } else {
@@ -509,9 +525,9 @@ export class Sequence {
   }
 
   /**
-   * Gives the cursor's leaf room for an item of `length` bytes. An empty leaf gets room for as many
-   * such items as a leaf can hold, because items are often added in order. Any other leaf grows to
-   * the next size class, or by an eighth if it is above all classes.
+   * Enlarges the block of the cursor's leaf for an item of `length` bytes. An empty leaf gets space
+   * for as many such items as a leaf can hold, because items are often added in order. Any other
+   * leaf grows to the next size class, or by an eighth if it is larger than the largest class.
    */
   #grow(length: number): void {
     const bytes = this.#leafEnd - this.#leafStart
@@ -527,9 +543,9 @@ export class Sequence {
   }
 
   /**
-   * Makes room for an item at the cursor, whose leaf is full. If the cursor is at the start of the
-   * leaf and the previous leaf has room, moves to the end of that one. Otherwise splits the leaf at
-   * the cursor, and moves to the shorter part.
+   * Makes space for an item at the cursor, whose leaf is full. If the cursor is at the start of the
+   * leaf and the item fits into the previous leaf, moves the cursor to the end of the previous
+   * leaf. Otherwise splits the leaf at the cursor, and moves the cursor into the shorter part.
    */
   #splitAtCursor(length: number): void {
     const leaf = this.#leaf
@@ -544,9 +560,10 @@ export class Sequence {
   }
 
   /**
-   * Splits the cursor's leaf halfway between its lowest and highest hash, and moves to the end of
-   * the part in which a new item with `hash` belongs. The new hash counts as one of the leaf's, so
-   * the item can be separated from a single long one. Does not split if all hashes are equal.
+   * Splits the cursor's leaf halfway between its lowest and highest hash, and moves the cursor to
+   * the end of the part in which a new item with `hash` belongs. The new item's hash is included in
+   * that range, so that even a leaf with a single long item can be split. Does not split if all
+   * hashes are equal.
    */
   #splitByHash(hash: number): void {
     const { buffer } = this.#collection
@@ -650,7 +667,10 @@ export class Sequence {
   }
 }
 
-/** Whether the item at `at` has a lower value, or the same value and a lower key. */
+/**
+ * Whether the sorted set item at `at` sorts before the score `value` with the element `key`: it has
+ * a lower score, or the same score and a lower element.
+ */
 function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start: number, end: number): boolean {
   const keyEnd = stringEnd(buffer, at)
   const other = doubleAt(buffer, keyEnd)
@@ -659,7 +679,10 @@ function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start:
   )
 }
 
-/** FNV-1a with the finalizer of MurmurHash3, 32 bits. Part of the format of large collections. */
+/**
+ * A 32-bit hash: FNV-1a with the finalizer of MurmurHash3. It must not change, because stored large
+ * collections place their items by this hash.
+ */
 export function hashOf(bytes: Buffer, start: number, end: number): number {
   let hash = 0x811c9dc5
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193)

@@ -20,11 +20,11 @@ export const SetCommand = codes('SetCommand', {
   Length: 33,
   /** Returns all elements. */
   All: 34,
-  /** Returns a page of items, with the arguments of `scanItems`. */
+  /** Returns one page of elements (SSCAN). The arguments are described at `scanItems`. */
   Scan: 35,
-  /** Returns random items, with the arguments of `randomItems`. */
+  /** Returns random elements (SRANDMEMBER). The arguments are described at `randomItems`. */
   Random: 36,
-  /** Removes and returns random elements, with the arguments of `randomItems`. */
+  /** Removes and returns random elements (SPOP). The arguments are described at `randomItems`. */
   Pop: 37,
 })
 export type SetCommand = CodeOf<typeof SetCommand>

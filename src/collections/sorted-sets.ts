@@ -29,8 +29,8 @@ export const SortedSetCommand = codes('SortedSetCommand', {
   /** Removes elements. `count` is the number of removed ones. */
   Remove: 82,
   /**
-   * Returns the score of an element, or null, and its rank from 0 in `count`. Arguments:
-   * `RangeOption` flags, element.
+   * Returns the score of an element, or null if it is missing. `count` is the element's rank,
+   * starting at 0. Arguments: `RangeOption` flags, element.
    */
   Rank: 83,
   /**
@@ -44,9 +44,11 @@ export const SortedSetCommand = codes('SortedSetCommand', {
   RemoveRange: 86,
   /** Removes a range and returns its elements. */
   Pop: 87,
-  /** Returns a page of items, with the arguments of `scanItems`. */
+  /**
+   * Returns one page of elements and scores (ZSCAN). The arguments are described at `scanItems`.
+   */
   Scan: 88,
-  /** Returns random items, with the arguments of `randomItems`. */
+  /** Returns random elements (ZRANDMEMBER). The arguments are described at `randomItems`. */
   Random: 89,
 })
 export type SortedSetCommand = CodeOf<typeof SortedSetCommand>
@@ -82,14 +84,14 @@ export const RangeOption = flags('RangeOption', {
   /** Ranks and the order of the results begin at the highest score. */
   Reversed: 4,
   WithScores: 8,
-  /** The range does not include its minimum, or its maximum. For `RangeBy.Score`. */
+  /** `AboveMin` excludes the minimum of a score range, and `BelowMax` excludes its maximum. */
   AboveMin: 16,
   BelowMax: 32,
 })
 
 /**
- * The first byte of a limit as in ZRANGEBYLEX: `-`, `+`, or `[` before an included element. Any
- * other limit starts with `(`.
+ * The first byte of a range limit in ZRANGEBYLEX: `-` is below all elements, `+` is above all, and
+ * `[` precedes an inclusive limit. An exclusive limit starts with `(`.
  */
 const BELOW_ALL = 0x2d
 const ABOVE_ALL = 0x2b
@@ -134,8 +136,9 @@ function addElements(call: Call): ErrorCode | null {
 }
 
 /**
- * Makes room for the elements from position `first` of the arguments on, with `Collection.edit`.
- * Returns whether the cursors are still valid.
+ * Makes space in the sorted set for the elements in the arguments from the byte position `first`
+ * on. Returns false if the collection's cursors may have moved, in which case the caller must look
+ * its element up again.
  */
 function editFrom({ args, collection }: Call, first: number, options: number): boolean {
   const { buffer, end: present } = args
@@ -144,8 +147,8 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
   let added = count
   let bytes = args.remainingBytes
   const hasRoom = collection.hasRoom(count, bytes)
-  // Existing elements only get a new score and need no room, so subtract them before the value is
-  // enlarged.
+  // An existing element only gets a new score and needs no extra space. Subtract such elements, so
+  // that the value is not enlarged needlessly.
   while (!hasRoom && collection.length > 0 && args.hasMore) {
     const { at, start, end } = args.next()
     args.next()
@@ -154,8 +157,9 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
     bytes -= args.end - at
   }
   args.end = present
-  // In a large collection, a changed score can split a leaf, so all elements count. If the
-  // collection stays small, only new ones do.
+  // Tell `edit` how many leaves may be split. In a large sorted set, even a changed score can split
+  // one, so pass the number of all given elements. If the set stays small, pass only the number of
+  // new elements.
   collection.edit(!collection.isLarge && collection.hasRoom(added, bytes) ? added : count, bytes)
   return hasRoom
 }
@@ -221,10 +225,9 @@ interface Range {
 }
 
 /**
- * Reads a range from the arguments: options, minimum, maximum, and optionally the number of
- * elements to skip and the maximum number of elements. Ranks can be negative: they count from the
- * end. With `RangeBy.Lex`, all elements should have the same score, and the limits have the form of
- * ZRANGEBYLEX. O(leaves + items of a leaf).
+ * Reads a range from the arguments: options, minimum, maximum, and optionally the offset and count
+ * of LIMIT. Negative ranks count from the end. With `RangeBy.Lex`, all elements should have the
+ * same score, and minimum and maximum have the syntax of ZRANGEBYLEX. O(leaves + items of a leaf).
  */
 function rangeOf(call: Call): Range {
   const { args } = call
@@ -324,8 +327,8 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
 }
 
 /**
- * The most bytes that RESP framing and the score's text add to an element and its score, compared
- * with `Call.results`.
+ * The most bytes by which an element with its score is longer in a RESP reply than in
+ * `Call.results`, because of the framing and the score's decimal text.
  */
 const SCORED_FRAME_BYTES = 34
 

@@ -28,14 +28,16 @@ export interface SpeculatedCommand {
 }
 
 export class SpeculativeRunner extends CommandRunner {
-  /** The value after the commands so far. */
+  /**
+   * The value of the collection after the commands that have been executed speculatively so far.
+   */
   readonly #current = new Entry()
 
   /**
    * Executes the `earlier` commands and then `commands`, undoes all of them, and returns the
    * outcomes of `commands`. Stops after a command that empties the collection, or when the results
-   * reach `maxResultBytes` in total. With `isFull`, a command that makes the value larger fails
-   * with `OUT_OF_MEMORY`.
+   * reach `maxResultBytes` in total. `isFull` says that the store is full: a command that makes the
+   * value larger then fails with `OUT_OF_MEMORY`.
    */
   runAll(
     found: Entry,

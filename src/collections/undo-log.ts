@@ -1,8 +1,8 @@
 /** Undo log: the pages of a value as they were before their first change. */
 
 /**
- * The size of the pieces in which a value is saved. Higher: more is copied for a small change.
- * Lower: more lookups for a large one.
+ * The undo log saves a value in pages of this size. Higher: more bytes are copied for a small
+ * change. Lower: a large change needs more page lookups.
  */
 const PAGE_BYTES = 2048
 

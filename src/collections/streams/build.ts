@@ -13,8 +13,8 @@ interface ConsumerParts extends Pick<Consumer, 'name' | 'seenMs' | 'activeMs'> {
 
 interface GroupParts extends Pick<Group, 'name' | 'lastId'> {
   /**
-   * The number of entries that the group has read. With `null`, it is derived from `lastId` if
-   * possible.
+   * The number of entries that the group has read. If it is `null`, the number is derived from the
+   * group's last delivered ID where possible.
    */
   readonly entriesRead: number | null
   readonly consumers: readonly ConsumerParts[]

@@ -1,6 +1,7 @@
 /**
- * Deliveries: what one command does to the pending entries of a group. The changes are collected
- * first, because the command must be sure of room for them and for its reply before it makes one.
+ * Deliveries: the changes that one command makes to the pending entries of a consumer group. They
+ * are collected first and applied together, because the command must not change anything unless
+ * both the changes and its reply fit.
  */
 import type { ErrorCode } from '../../model/errors.ts'
 import { EventCode } from '../../model/key-event.ts'
@@ -27,7 +28,10 @@ export class Deliveries {
   /** The collected changes of pending entries, keyed by the entry ID as a latin1 string. */
   readonly #changes = new Map<string, Change>()
   #frameBytes = 0
-  /** The consumer of the command. `found` is null if the command creates it. */
+  /**
+   * The consumer that issues the command. `found` is its existing record, or null if the command
+   * will create the consumer.
+   */
   #reader: { readonly name: Buffer; readonly found: Consumer | null; readonly nowMs: number } | null = null
   /**
    * Set if the consumer has read a new entry or claimed one. `apply` then updates its active time.
@@ -68,15 +72,18 @@ export class Deliveries {
   }
 
   /**
-   * Collects a change of a pending entry. `before` is the result of `find`, and an `after` of
-   * `null` removes it.
+   * Notes a change of a pending entry, to be applied later. `before` is the entry's current state,
+   * as `find` returns it. `after` is its new state, or `null` to remove it.
    */
   change(id: Buffer, before: Pending | null, after: Pending | null): void {
     const name = id.toString('latin1')
     this.#changes.set(name, { before: (this.#changes.get(name) ?? { before }).before, after })
   }
 
-  /** Adds an ID and its fields to the results. Returns false if they are too long for a reply. */
+  /**
+   * Adds a stream entry's ID and fields to the results. Returns false if the results are now too
+   * long for a reply.
+   */
   returnEntry(id: Buffer, fields: Buffer | null): boolean {
     const call = this.#call
     writeString(call.results, id)

@@ -18,12 +18,15 @@ import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './st
 
 export const StreamCommand = codes('StreamCommand', {
   /**
-   * Adds an entry and returns its ID. Arguments: the ID, the three arguments of a trim, and the
-   * fields with their values. The ID may have only its milliseconds, or be empty for the current
-   * time.
+   * Adds an entry and returns its ID. Arguments: the ID, three arguments for trimming (see `Trim`),
+   * and the fields with their values. If the ID has only milliseconds, the sequence number is
+   * generated. If it is empty, the current time is used.
    */
   Add: 110,
-  /** Like `Add`, but returns nothing if the stream does not exist. */
+  /**
+   * Adds an entry like `Add`, but only if the stream exists (NOMKSTREAM). Otherwise returns
+   * nothing.
+   */
   Extend: 111,
   /**
    * Removes the oldest entries. Arguments: a `TrimBy`, its threshold, and the most entries to
@@ -49,8 +52,8 @@ export const StreamCommand = codes('StreamCommand', {
    */
   SetId: 118,
   /**
-   * Returns the highest ID so far, the highest deleted ID and the first ID, and the numbers of
-   * entries, nodes, entries ever added and groups.
+   * Describes the stream for XINFO. Returns three IDs: the highest so far, the highest deleted, and
+   * the first. Four counts follow: entries, nodes, entries ever added, and groups.
    */
   Describe: 119,
 })
@@ -74,21 +77,24 @@ export const StreamRefusal = codes('StreamRefusal', {
 export type StreamRefusal = CodeOf<typeof StreamRefusal>
 
 /**
- * A stream with groups accepts a new entry only if this share of its size remains free for pending
- * entries. Otherwise consumers could not read a stream in a full store, and the store would stay
- * full.
+ * A stream with consumer groups accepts a new entry only if this share of its size remains free for
+ * recording pending entries. Otherwise, in a full store, consumers could not read the stream and so
+ * could never drain it.
  */
 const PENDING_SHARE = 1 / 64
 
 /**
- * A command reports a `StreamRefusal` by adding it to this number in `count`. No real count is so
- * high.
+ * A refused stream command reports the reason by setting `count` to this number plus the
+ * `StreamRefusal`. No real count is that high.
  */
 const REFUSED = 2 ** 31
 
 const stream = new Stream()
 
-/** The refusal that the `count` of a command stands for, or `null`. */
+/**
+ * Returns the reason for a refusal that a stream command has encoded in its `count`, or `null` if
+ * the command was not refused.
+ */
 export function refusalOf({ count }: { readonly count: number }): StreamRefusal | null {
   return count > REFUSED ? ((count - REFUSED) as StreamRefusal) : null
 }
@@ -131,7 +137,8 @@ function add(call: Call): ErrorCode | null {
   const id = idAfter(stream.open(collection).lastId, given, call.nowMs)
   if (typeof id === 'string') return id
   call.add(id, 0, id.length)
-  // Replicas get the command with the generated ID, because their clocks differ.
+  // Replicate the command with the generated ID, because a replica would generate a different ID
+  // from its own clock.
   if (given.length === 0) call.effect = Buffer.concat([Buffer.of(StreamCommand.Add), call.results.view(), args.rest()])
   const trim = readTrim(args)
   const fields = args.rest()
@@ -202,7 +209,7 @@ function removeEntries(call: Call): null {
     if (!stream.find(id)) continue
     if (call.count++ === 0) {
       collection.edit(0, 0)
-      // Find the entry again, because `edit` has copied a small collection to another buffer.
+      // Find the entry again, because `edit` may have copied the collection to another buffer.
       stream.find(id)
     }
     stream.remove()

@@ -1,9 +1,11 @@
 /**
- * Commands on the consumer groups of a stream. Their first argument is the name of a group, and
- * `count` can be a `StreamRefusal`. Numbers in arguments and results are decimal.
+ * Commands on the consumer groups of a stream. Their first argument is the name of a group. A
+ * refused command encodes a `StreamRefusal` in `count`. Numbers in arguments and results are
+ * decimal.
  *
- * A command that uses the time has it as a further argument before the group. Clients leave it
- * empty, and replicas get the time of the primary.
+ * A command that depends on the current time has that time as an extra argument before the group. A
+ * request from a client leaves it empty. The primary fills in its own time before it replicates the
+ * command.
  */
 import { ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, flags, tableOf } from '../../lib/codes.ts'
@@ -21,13 +23,13 @@ import { compareIds, HEAD_BYTES, LOWEST_ID, Stream } from './stream.ts'
 
 export const GroupCommand = codes('GroupCommand', {
   /**
-   * Creates a group. Arguments: group, its last ID (empty for that of the stream), entries read,
-   * and 1 to create a missing stream.
+   * Creates a group. Arguments: group, its last delivered ID (empty: the last ID of the stream),
+   * the number of entries read, and 1 to create the stream if it is missing.
    */
   Create: 130,
   /**
-   * Sets the position of a group. Arguments: group, last ID (empty for that of the stream), entries
-   * read.
+   * Sets the position of a group. Arguments: group, its last delivered ID (empty: the last ID of
+   * the stream), and the number of entries read.
    */
   SetId: 131,
   Destroy: 132,
@@ -43,8 +45,8 @@ export const GroupCommand = codes('GroupCommand', {
    */
   Read: 135,
   /**
-   * Returns a consumer's pending entries after an ID, with null fields for deleted ones. Arguments:
-   * time, group, consumer, limit, ID.
+   * Returns a consumer's pending entries after an ID. An entry that was deleted from the stream has
+   * null in place of its fields. Arguments: time, group, consumer, limit, ID.
    */
   ReadAgain: 136,
   /**
@@ -58,8 +60,9 @@ export const GroupCommand = codes('GroupCommand', {
    */
   Claim: 138,
   /**
-   * Implements XAUTOCLAIM. Arguments: the first five of `Claim`, first ID, limit. Returns `count`
-   * claimed entries, the next ID or 0-0, and the IDs of deleted entries.
+   * Implements XAUTOCLAIM. Arguments: time, group, consumer, minimum idle time, `ClaimOption`
+   * flags, first ID, limit. Returns the claimed entries (`count` is their number), then the ID to
+   * continue from or 0-0, and then the IDs of pending entries that were deleted from the stream.
    */
   ClaimIdle: 139,
   /**
@@ -69,7 +72,7 @@ export const GroupCommand = codes('GroupCommand', {
   Pending: 140,
   /**
    * Returns the first and the last pending ID of a group, and each consumer with its number of
-   * pending entries. `count` is their total.
+   * pending entries. `count` is the number of pending entries in the whole group.
    */
   PendingSummary: 141,
   /**
@@ -82,7 +85,10 @@ export const GroupCommand = codes('GroupCommand', {
    * lag. Has no arguments.
    */
   List: 143,
-  /** Only checks that the stream and the group exist, and is refused otherwise. */
+  /**
+   * Checks that the stream and the group exist, and changes nothing. The command is refused if
+   * either is missing.
+   */
   Check: 144,
 })
 export type GroupCommand = CodeOf<typeof GroupCommand>
@@ -99,17 +105,21 @@ export const ClaimOption = flags('ClaimOption', {
   IsIdleTime: 4,
 })
 
-/** `ClaimIdle` looks at this many pending entries for each one of its limit, as in Redis. */
+/**
+ * XAUTOCLAIM examines at most this many times as many pending entries as it is asked to claim, as
+ * in Redis.
+ */
 const ATTEMPTS_PER_CLAIM = 10
 /**
- * The most entries that one read or `ClaimIdle` delivers, whatever its COUNT. Higher: longer pauses
- * of the primary and its replicas, by about 30 ms for each thousand entries.
+ * The most entries that one XREADGROUP or XAUTOCLAIM delivers, even if the client asks for more.
+ * Higher: the command blocks the primary and its replicas for longer, by about 30 ms per thousand
+ * entries.
  */
 const MAX_DELIVERIES = 5000
 /**
- * A read that finds no entries updates the consumer's seen time only if that time is at least this
- * old. Higher: consumers that poll cause fewer writes, but their idle times are too long by up to
- * this much.
+ * A read that finds no new entries updates the consumer's seen time only if that time is at least
+ * this old. Higher: polling consumers cause fewer writes, but their reported idle times are too
+ * long by up to this much.
  */
 const SEEN_PRECISION_MS = 50
 
@@ -200,8 +210,8 @@ function saved(call: Call): null {
 }
 
 /**
- * Delivers new entries to a consumer. If memory is short, the read is repeated with half the limit
- * instead of failing, because only consumers can empty a full queue.
+ * Implements XREADGROUP for new entries. If there is too little memory to record them as pending,
+ * retries with half as many instead of failing, because only consumers can drain a full queue.
  */
 function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args, collection } = call

@@ -21,7 +21,10 @@ export interface Group {
   readonly name: Buffer
   readonly number: number
   lastId: Buffer
-  /** The number of entries that were ever added to the stream up to `lastId`, or `UNKNOWN`. */
+  /**
+   * The number of entries, including deleted ones, that were added to the stream up to the group's
+   * last delivered ID. `UNKNOWN` if it cannot be determined.
+   */
   entriesRead: number
   pending: number
 }
@@ -40,7 +43,7 @@ export interface Consumer {
 /** An entry that was delivered and is not acknowledged. The stream may no longer have it. */
 export interface Pending {
   readonly id: Buffer
-  /** The number of the consumer. */
+  /** The internal number that identifies the consumer to which the entry was delivered. */
   readonly consumer: number
   readonly deliveredMs: number
   readonly deliveries: number
@@ -58,7 +61,10 @@ const value = new ByteWriter()
 const item = new ByteWriter()
 const reader = new ByteReader(NO_BYTES)
 
-/** Returns an upper bound for the size of the items of a group or a consumer with this name. */
+/**
+ * Returns an upper bound for the bytes that a new group or consumer with this name adds to the
+ * stream.
+ */
 export function bytesForName(name: Buffer): number {
   return 64 + 2 * name.length
 }
@@ -170,7 +176,10 @@ export class Groups {
     return this.#readPending()
   }
 
-  /** The pending entries from an ID on. The caller may move the cursor between two of them. */
+  /**
+   * Yields the pending entries of a group, starting at the ID `from`. The caller may move the
+   * stream's cursor during the iteration.
+   */
   *pendingOf(group: Group, from: Buffer = LOWEST_ID): Generator<Pending, void, undefined> {
     for (const _ of this.#scan(keyOf(Section.Pending, group.number), from)) yield this.#readPending()
   }
@@ -224,8 +233,8 @@ export class Groups {
   }
 
   /**
-   * Yields with the cursor at each item whose key has this prefix, starting at the key `prefix` +
-   * `from`.
+   * Moves the cursor over the items whose keys have this prefix, and yields at each one. Starts at
+   * the key `prefix` + `from`.
    */
   *#scan(prefix: Buffer, from: Buffer = NO_BYTES): Generator<void, void, undefined> {
     const { buffer, items } = this.#stream.collection
@@ -233,13 +242,14 @@ export class Groups {
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
       yield
-      // Restore the cursor if the caller has moved it. Comparing `at` alone is not enough: the end
-      // of the leaf before this one in memory has the same position.
+      // Restore the cursor if the caller has moved it. The position `at` alone cannot show that: a
+      // cursor at the end of another leaf has the same position if that leaf lies directly before
+      // this item in memory.
       if (items.at !== at || items.keyStart !== keyStart) this.#seek(buffer.subarray(keyStart, keyEnd))
     }
   }
 
-  /** Moves to the first item from this key on. */
+  /** Moves the cursor to the first item whose key is at or above `key`. */
   #seek(key: Buffer): boolean {
     const { buffer, items } = this.#stream.collection
     return items.seekFirst(() => compareBytes(buffer, items.keyStart, items.keyEnd, key, 0, key.length) < 0)
@@ -249,7 +259,10 @@ export class Groups {
     return this.#seek(key) && this.#stream.collection.items.hasKey(key, 0, key.length)
   }
 
-  /** Stores the content of the shared writer `value` under the key, and resets that writer. */
+  /**
+   * Stores an item with this key. Its value is what the caller has written to the module's scratch
+   * writer `value`, which is reset afterwards.
+   */
   #put(key: Buffer): void {
     const { items } = this.#stream.collection
     writeString(item, key)
@@ -260,7 +273,7 @@ export class Groups {
     item.recycle()
   }
 
-  /** Removes `count` items from this key on. */
+  /** Removes `count` consecutive items, starting at the first whose key is at or above `key`. */
   #remove(key: Buffer, count: number = 1): void {
     this.#seek(key)
     this.#stream.collection.items.remove(count)

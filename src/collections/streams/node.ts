@@ -16,8 +16,8 @@ import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
 import { contentStart, putUint32, StringReader, stringEnd, uint32At, writeString } from '../item-encoding.ts'
 
 /**
- * The limits for one node, as in Redis. Higher: less memory, but searching and changing a node take
- * longer.
+ * The limits for one node (a block of consecutive stream entries), as in Redis. Higher: less
+ * memory, but searching and changing a node take longer.
  */
 const MAX_ENTRIES = 100
 const MAX_BYTES = 4096
@@ -36,8 +36,8 @@ const words = ByteWriter.scratch()
 const decoded = ByteWriter.scratch()
 
 /**
- * Returns the plain size of an entry: about what it takes without the compression of a node.
- * `fields` has its names and values as encoded strings.
+ * Returns the approximate size of a stream entry without compression. `fields` has the entry's
+ * field names and values as encoded strings.
  */
 export function plainBytesOf(fields: Buffer): number {
   return STREAM_ID_BYTES + 8 + fields.length
@@ -96,7 +96,8 @@ export class StreamNode {
   }
 
   /**
-   * Moves the cursor to the entry at position `at`, which must be an earlier value of `this.at`.
+   * Moves the cursor to the entry that starts at the byte position `at`. The position must be one
+   * at which this cursor has been before.
    */
   moveTo(at: number): void {
     const { id } = this
@@ -161,8 +162,8 @@ export class StreamNode {
   }
 
   /**
-   * Writes a copy of this node to `node`, without the `count` entries from the cursor on, which
-   * must exist. Returns the sum of their `plainBytesOf`.
+   * Writes a copy of this node to `node`, leaving out `count` entries from the cursor on. Those
+   * entries must exist. Returns their total uncompressed size.
    */
   writeWithout(node: ByteWriter, count: number): number {
     const { at } = this

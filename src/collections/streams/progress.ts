@@ -1,7 +1,7 @@
 /**
- * Progress: how far a group has read, in numbers of entries. The rules are those of Redis
- * (`t_stream.c`). They never count entries one by one, so a number is `UNKNOWN` if deleted entries
- * may affect it.
+ * Progress: how many entries of a stream a consumer group has read, and how many it has left. The
+ * rules are those of Redis (`t_stream.c`). The numbers are derived from counters, never by counting
+ * entries, so a number is `UNKNOWN` if deleted entries could make it wrong.
  */
 import { type Group, UNKNOWN } from './groups.ts'
 import { compareIds, LOWEST_ID, type Stream } from './stream.ts'

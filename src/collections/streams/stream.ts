@@ -22,8 +22,9 @@ export type Section = CodeOf<typeof Section>
 
 /**
  * The limit for the uncompressed size of all entries of a stream. Replies and exports repeat the
- * field names in each entry, and must fit into a message. The margin covers the overhead of nodes,
- * so this limit is reached before that of the collection.
+ * field names in each entry, and must still fit into one message. The limit is 2 MiB below that of
+ * a collection, which allows for the overhead of storing the entries, so a stream reaches this
+ * limit first.
  */
 export const MAX_PLAIN_BYTES: number = MAX_COLLECTION_BYTES - 2 * 1024 * 1024
 /** An upper bound for the size of the head, the item with the counters of a stream. */
@@ -87,7 +88,10 @@ export class Stream {
     return this.seek(LOWEST_ID)
   }
 
-  /** Moves to the first entry from `id` on. Returns false if there is none. O(log N). */
+  /**
+   * Moves the cursor to the first entry whose ID is at least `id`. Returns false if there is none.
+   * O(log N).
+   */
   seek(id: Buffer): boolean {
     if (!this.#seekNode(id) && !this.#nextNode()) return false
     while (this.next()) if (compareIds(this.entry.id, id) >= 0) return true
@@ -183,8 +187,9 @@ export class Stream {
   }
 
   /**
-   * Moves the cursor past the nodes that lie completely within the first `count` entries. Returns
-   * their number and sizes, and in `rest` how many of these entries are left.
+   * Moves the cursor past the nodes (blocks of entries) that lie completely within the first
+   * `count` entries. Returns the number and the sizes of these nodes. `rest` is how many of the
+   * `count` entries lie in the following node.
    */
   #skipNodes(count: number): { nodes: number; rest: number; bytes: number; plainBytes: number } {
     const { entry } = this
@@ -214,8 +219,8 @@ export class Stream {
   }
 
   /**
-   * Opens the last node whose base ID is at most `id`. If there is none, moves to the item before
-   * all nodes and returns false.
+   * Opens the node (block of entries) in which `id` belongs: the last one whose base ID is at most
+   * `id`. If there is none, moves to the item before all nodes and returns false.
    */
   #seekNode(id: Buffer): boolean {
     const { buffer, items } = this.collection
@@ -244,7 +249,10 @@ export function compareIds(one: Buffer, other: Buffer): number {
   return compareBytes(one, 0, STREAM_ID_BYTES, other, 0, STREAM_ID_BYTES)
 }
 
-/** Encodes `key` and the content of the shared writer `value` into the shared writer `item`. */
+/**
+ * Encodes a key and a value as one item, into the module's scratch writer `item`. The value is what
+ * the caller has written to the scratch writer `value`.
+ */
 function encodeItem(key: Buffer): void {
   item.reset()
   writeString(item, key)
