@@ -19,7 +19,10 @@ const LONGEST_INTEGER = 20
 const MINUS = 0x2d
 const ZERO = 0x30
 
-/** The reused result of an addition, and the buffer for the text of a short sum. */
+/**
+ * The entry in which every addition returns its result, and the buffer for the text of a sum of
+ * short integers. Both are reused.
+ */
 const SUM = new Entry()
 const SHORT_SUM = Buffer.alloc(SHORT_DIGITS + 2)
 
@@ -129,7 +132,8 @@ function round(numerator: bigint, denominator: bigint, exponent: number): Extend
   if (numerator === 0n) return { mantissa: 0n, exponent: 0 }
   const negative = numerator < 0n
   const magnitude = negative ? -numerator : numerator
-  // Scale the quotient to one or two bits more than the mantissa. The loop below removes them.
+  // Scale the quotient so that it has one or two bits more than the mantissa can hold. The loop
+  // below removes the extra bits.
   let shift = MANTISSA_BITS + 1 - (bits(magnitude) - bits(denominator))
   let lowest = exponent - shift
   if (lowest < MIN_EXPONENT) {

@@ -11,22 +11,32 @@
  */
 
 /**
- * An atomic unit that has begun to write may exceed the memory limit by this much. Higher: more
- * memory outside the limit. Lower: a transaction that extends the largest collection may be stored
- * only in part.
+ * An atomic unit (a transaction or script) that has begun to write may exceed the memory limit by
+ * this many bytes, so that it can complete. Higher: the process may use more memory beyond its
+ * limit. Lower: a transaction that enlarges a collection of the maximum size may be stored only in
+ * part.
  */
 export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
 
-/** Whether the writes of an atomic unit get memory. The result of its first write decides. */
+/**
+ * Whether the writes of an atomic unit (a transaction or script) are given memory. If its first
+ * write is stored, the others are admitted too. If the first is refused, so are the others.
+ */
 export type UnitAdmission = 'undecided' | 'admitted' | 'refused'
 
 export class AtomicUnit {
-  /** True during `run`. Only this class may set it. It is a field because every write reads it. */
+  /**
+   * True while an atomic unit is executing. Only this class may set it. It is a public field
+   * instead of a getter for speed, because every write reads it.
+   */
   isOpen = false
   #admission: UnitAdmission = 'undecided'
   readonly #atEnd: (() => void)[] = []
 
-  /** The admission of the open atomic unit, or `undecided` if none is open. */
+  /**
+   * Whether the writes of the open atomic unit are admitted to memory or refused. `undecided`
+   * before its first write, and while no atomic unit is open.
+   */
   get admission(): UnitAdmission {
     return this.#admission
   }
@@ -48,7 +58,10 @@ export class AtomicUnit {
     }
   }
 
-  /** Records whether a write of the open atomic unit got memory. Only the first write counts. */
+  /**
+   * Records whether a write of the open atomic unit found memory. Only the first call has an
+   * effect, because the first write decides for the whole atomic unit.
+   */
   decide(admission: 'admitted' | 'refused'): void {
     if (this.#admission === 'undecided') this.#admission = admission
   }

@@ -21,7 +21,7 @@ export type FieldAction = CodeOf<typeof FieldAction>
 export const Overflow = codes('Overflow', {
   Wrap: 0,
   Saturate: 1,
-  /** Writes nothing and returns nothing. */
+  /** On overflow, leaves the field unchanged and returns no number for it. */
   Fail: 2,
 })
 export type Overflow = CodeOf<typeof Overflow>
@@ -77,8 +77,9 @@ export function writtenFieldsEnd(encoded: Buffer): number {
 }
 
 /**
- * Executes the accesses in order on `bytes`. Returns each result in decimal digits with a comma
- * behind it. The result of a failed access is empty.
+ * Executes the encoded BITFIELD accesses in order on `bytes`. `results` has the decimal result of
+ * each access, followed by a comma. An access that fails because of an overflow leaves only its
+ * comma.
  */
 export function accessFields(encoded: Buffer, bytes: Buffer): { results: string; changed: boolean } {
   let results = ''

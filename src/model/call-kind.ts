@@ -4,30 +4,36 @@
  * update, so a released number is never reused.
  */
 export const CallKind = {
-  // Replication. Most bodies are in `replication/core/messages.ts`.
+  // Calls for replication. Most of their bodies are defined in `replication/core/messages.ts`.
 
   /** Notification: the routing table of the sender. */
   RoutingTable: 1,
   /** Returns the routing table of the receiver. */
   RoutingTableRequest: 2,
-  /** Returns the term, copy and position of the receiver for the given slots. */
+  /**
+   * For the given slots, returns the receiver's term, the state of its copy, and how far that copy
+   * has been replicated.
+   */
   SlotStatus: 3,
-  /** Offers slots to the receiver. */
+  /** Starts a slot transfer: asks the receiver to become the primary of some slots. */
   TransferOffer: 4,
   /**
-   * Returns the slots that the receiver has accepted in a transfer. After this call, the receiver
-   * accepts no further slots of that transfer.
+   * Returns the slots that the receiver has accepted in a slot transfer. After this call, the
+   * receiver accepts no further slots of that transfer.
    */
   TransferStatus: 5,
-  /** Returns which copies of the caller may be deleted. */
+  /** Asks the receiver which of the caller's copies of slots the caller may delete. */
   MayDeleteCopy: 7,
-  /** Notification: tells the receiver of terms that are higher than the ones it uses. */
+  /**
+   * Notification: tells the receiver that some slots have a higher term than the receiver has used
+   * for them.
+   */
   Terms: 8,
   /** Sends invalidation rules for tags that the receiver may have missed. */
   TagRules: 13,
   /**
-   * Asks the receiver to confirm the caller as the primary of slots. Returns the confirmed slots
-   * and the voters that the receiver knows.
+   * Asks the receiver to confirm the caller as the primary of some slots. Returns the slots that
+   * the receiver confirms, and the voting members that it knows.
    */
   ConfirmSlots: 17,
   /**
@@ -69,7 +75,7 @@ export const CallKind = {
   Speculate: 43,
   ForceFailover: 44,
 
-  // Observability. The bodies are JSON.
+  // Calls for monitoring. Their bodies are JSON.
 
   /** Returns the receiver's statistics, recent events and the state of its copies. */
   Monitor: 45,
@@ -86,26 +92,31 @@ export const CallKind = {
   KeyspaceEvents: 52,
   /** Returns the loaded scripts that the caller lacks. */
   LoadedScripts: 53,
-  /** Executes the receiver's part of a command such as CLIENT LIST. */
+  /**
+   * Executes on the receiver a command that concerns all members, such as CLIENT LIST, and returns
+   * the receiver's share of the result.
+   */
   CommandPart: 54,
   /**
-   * Begins or ends holding back published messages while the subscribers of a stopping member
-   * reconnect.
+   * Tells the receiver to start or stop buffering published messages. They are buffered while the
+   * subscribers of a member that is shutting down reconnect elsewhere.
    */
   HoldMessages: 55,
   /** Returns the number of all subscriptions. */
   Subscriptions: 56,
   /** Returns the member and the user of a connection. */
   FindClient: 61,
-  /** Invalidations of CLIENT TRACKING for connections of the receiver. */
+  /**
+   * Delivers CLIENT TRACKING invalidation messages for clients that are connected to the receiver.
+   */
   Invalidations: 62,
 
-  // Calls of `node/`.
+  // Calls that the code in `node/` handles.
 
   /** Returns whether the receiver considers a given member suspect or dead. */
   IsMissing: 58,
 
-  // Calls of `transport/`.
+  // Calls that the code in `transport/` handles.
 
   /** The receiver forwards the contained call to a third member. */
   Relay: 60,

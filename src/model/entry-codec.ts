@@ -38,7 +38,10 @@ export const ENTRY_OVERHEAD = 22
 
 const NAMES = new NameCache()
 
-/** Throws a `RangeError` if the key or the writer's name is too long for its length field. */
+/**
+ * Appends the encoding of an entry to `writer`. Throws a `RangeError` if the key, or the name of
+ * the member that wrote the entry, is too long for its length field.
+ */
 export function encodeEntry(
   writer: ByteWriter,
   entry: Entry,
@@ -84,8 +87,9 @@ export function encodeEntry(
 }
 
 /**
- * Throws a `MalformedError` if the bytes end before the entry, the writer's name is not UTF-8, or
- * the stamp is too late.
+ * Decodes an entry into `into`. Throws a `MalformedError` if the bytes end before the entry does,
+ * if the name of the member that wrote it is not UTF-8, or if its timestamp is impossibly far in
+ * the future.
  */
 export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const { buffer } = reader
@@ -111,8 +115,8 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
 }
 
 /**
- * Returns the position of the key of the entry in `buffer[start, end)`, or -1 if the bytes end
- * before the key does.
+ * Returns the position of the key within the encoded entry in `buffer[start, end)`, or -1 if the
+ * bytes end before the key does.
  */
 export function keyStartAt(buffer: Buffer, start: number, end: number): number {
   if (end - start < FIXED_BYTES) return -1

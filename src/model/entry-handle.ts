@@ -1,7 +1,7 @@
 /**
  * Entry handle: caches the result of a lookup, so that a following write to the same key needs no
- * second one. Callers read only the stamp and `live`. If the store has changed in between, it
- * ignores the handle and looks the key up again.
+ * second lookup. Callers read only the stamp and `live`. If the store has changed between the
+ * lookup and the write, the store ignores the handle and looks the key up again.
  */
 export class EntryHandle {
   /** The stamp of the existing entry. Only `Store.handleAt` sets it. */

@@ -13,8 +13,8 @@ export { isCollection, ValueKind } from './item.ts'
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
 /**
- * `expiresAtMs` of an entry whose tag was invalidated. This time is long past, so the entry counts
- * as expired.
+ * The special expiry time that marks an entry whose tag was invalidated. This time is long past, so
+ * the entry counts as expired.
  */
 const TAG_INVALIDATED = 1
 
@@ -26,8 +26,8 @@ export class Entry extends Item {
   /** The key event that listeners get for this write. Neither stored nor encoded. */
   event: EventBits = 0
   /**
-   * The client that made this write, if it wants no notification of its own changes. Otherwise
-   * empty. Not stored.
+   * The client that made this write, if that client wants no notification of its own changes.
+   * Otherwise empty. The store does not keep this field.
    */
   origin = ''
 
@@ -39,8 +39,8 @@ export class Entry extends Item {
   }
 
   /**
-   * Copies the entry without its tags into `copy`, with key and value in `buffer`, which must have
-   * room. Allocates nothing.
+   * Copies the entry, without its tags, into `copy`. The bytes of key and value are copied to
+   * `buffer`, which must be long enough. Allocates nothing.
    */
   copyTo(copy: Entry, buffer: Buffer): Entry {
     const keyBytes = this.keyEnd - this.keyStart

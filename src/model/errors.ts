@@ -151,8 +151,8 @@ export const ERRORS = {
     'no',
     'No member could execute the request in time. It was not executed.',
   ),
-  // This error has its own code in RESP and gRPC. After TRY_AGAIN, clients would repeat a request
-  // that may not be idempotent.
+  // This error has its own code in RESP and gRPC. With the code of TRY_AGAIN, clients would
+  // automatically repeat a request that may already have been executed.
   OUTCOME_UNKNOWN: row(
     503,
     'OUTCOMEUNKNOWN',
@@ -231,8 +231,8 @@ export type ErrorCode = keyof typeof ERRORS
 export class CacheError extends Error {
   readonly code: ErrorCode
   /**
-   * The message without any text that the client has sent, because the refusal log shows it to
-   * other users.
+   * The error message without any text that the client has sent. This version goes into the log of
+   * refused requests, which other users can read.
    */
   readonly reason: string
 
@@ -257,15 +257,19 @@ export class CacheError extends Error {
 }
 
 /**
- * A callback that gets an error or a value. After a test of `error`, the compiler knows the type of
- * `value`. The callback must name both parameters, as in `(error, _) => ...`. Do not write it with
- * a rest parameter on a hot path: that allocates an array.
+ * A callback that gets either an error or a value. Once the callback has checked `error`, the
+ * compiler knows the type of `value`. The callback must declare both parameters, as in
+ * `(error, _) => ...`. On a hot path, do not declare them as a rest parameter, which allocates an
+ * array.
  */
 export type Done<T, E extends Error = CacheError> = (
   ...result: [error: E, value: null] | [error: null, value: T]
 ) => void
 
-/** Returns a callback that passes an error on to `done`, and a value after `convert`. */
+/**
+ * Returns a callback that passes an error on to `done` unchanged, and passes a value on after
+ * applying `convert` to it.
+ */
 export function mapDone<A, B>(done: Done<B>, convert: (value: A) => B): Done<A> {
   return (error, value) => (error === null ? done(null, convert(value)) : done(error, null))
 }

@@ -15,8 +15,9 @@ import type { Clock } from '../lib/clock.ts'
 import { MAX_COUNTER, type Stamp } from './version.ts'
 
 /**
- * The maximum by which new stamps can be ahead of stamp time. While they are ahead, only their
- * counter rises.
+ * How far the timestamp of a new stamp may be ahead of the clock's own time, after the clock has
+ * seen a stamp from a member whose clock is ahead. Until the time catches up, only the counter of
+ * new stamps rises. For a larger difference, the clock jumps forward.
  */
 export const MAX_LEAD_MS = 500
 /** The largest difference between the clocks of two synchronized members. */
@@ -32,11 +33,14 @@ export class HybridClock {
   settled = true
   readonly #clock: Clock
   #offsetMs: number
-  /** After a small step back, physical time stands still at this value until it has caught up. */
+  /**
+   * A lower bound for physical time. After the clock was stepped back a little, physical time
+   * stands still at this value until the clock has caught up.
+   */
   #heldMs = 0
   /**
-   * A lower bound for stamp time, as an offset from monotonic time. Set when stamp time jumps ahead
-   * of physical time.
+   * Keeps the time of new stamps from falling back to physical time after it has jumped ahead:
+   * stamp time is at least monotonic time plus this offset.
    */
   #leadingOffsetMs = Number.NEGATIVE_INFINITY
   readonly #last = { ms: 0, counter: 0 }
@@ -52,7 +56,10 @@ export class HybridClock {
     return ms > this.#heldMs ? ms : this.#heldMs
   }
 
-  /** Stamp time, in ms since 1970. The ages of stamps are measured against it. */
+  /**
+   * Returns stamp time, the time that new stamps get, in ms since 1970. It can be ahead of physical
+   * time. The ages of stamps are measured against it.
+   */
   stampMs(): number {
     const physical = this.physicalMs()
     return this.#leadingOffsetMs > this.#offsetMs
@@ -60,19 +67,23 @@ export class HybridClock {
       : physical
   }
 
-  /** Stamp time minus monotonic time. */
+  /** The offset, in ms, that converts monotonic time into the time of new stamps. */
   get stampOffsetMs(): number {
     return Math.max(this.#offsetMs, this.#leadingOffsetMs)
   }
 
-  /** Stamp time minus physical time. 0 unless a clock has stepped back or was wrong. */
+  /**
+   * How many ms the time of new stamps is ahead of physical time. 0 unless some member's clock has
+   * stepped back or was wrong.
+   */
   get leadMs(): number {
     return Math.round(this.stampOffsetMs - this.#offsetMs)
   }
 
   /**
-   * Returns the stamp time to send with a forwarded request, or 1 until the clock has settled. The
-   * receiver calls `pass` with it, so that the request's writes get later versions.
+   * Returns the timestamp to send with a forwarded request. The receiver advances its clock past
+   * it, so that the request's writes get later versions. While this member's clock has not been
+   * compared with those of the others, returns 1, so that a wrong time does not spread.
    */
   sentMs(): number {
     return this.settled ? this.stampMs() : 1
@@ -84,9 +95,9 @@ export class HybridClock {
   }
 
   /**
-   * Sets the offset between physical and monotonic time. After a step back of up to `MAX_LEAD_MS`,
-   * physical time stands still, so that expired entries stay expired. A longer step back changes
-   * physical time at once. Stamp time never follows it.
+   * Sets the offset between physical and monotonic time. If that moves physical time back by up to
+   * `MAX_LEAD_MS`, physical time stands still instead, so that expired entries stay expired. A
+   * longer step back takes effect at once. The time of new stamps never steps back.
    */
   follow(offsetMs: number): void {
     if (offsetMs === this.#offsetMs) return
@@ -99,8 +110,9 @@ export class HybridClock {
   }
 
   /**
-   * Returns a lower bound for all future stamps: the last stamp, or stamp time if that is later and
-   * the clock has settled.
+   * Returns a lower bound for all future stamps. That is the last stamp, or the current time if
+   * that is later. The current time is ignored until the clock has been compared with those of the
+   * other members.
    */
   current(): Stamp {
     const ms = this.settled ? this.stampMs() : 0
@@ -128,7 +140,10 @@ export class HybridClock {
     return stamp
   }
 
-  /** Writes a new stamp into `target`, above `floor` and `replaced`. Allocates nothing. */
+  /**
+   * Writes a new stamp into `target`. The stamp is above `floor`, and above `replaced`, the stamp
+   * of the entry that is being overwritten. Allocates nothing.
+   */
   stamp(target: { ms: number; counter: number }, floor: Stamp, replaced: Stamp | null): void {
     this.observe(floor)
     if (replaced !== null) this.observe(replaced)

@@ -10,9 +10,9 @@ import type { Stamp } from './version.ts'
 /** The longest prefix of a rule. It is short because members send each other all their rules. */
 export const MAX_RULE_PREFIX_BYTES = 256
 /**
- * The minimum lifetime of a rule for a prefix, because entries that it covers may still arrive in a
- * replication stream. A member passes on a rule that is younger than this. Must be above
- * `PRIMARY_SILENCE_MS`.
+ * The minimum lifetime of an invalidation rule for a prefix. For this long, entries that the rule
+ * covers may still arrive in a replication stream, and members pass the rule on to each other. Must
+ * be above `PRIMARY_SILENCE_MS`.
  */
 export const MIN_RULE_MS = 10_000
 /**

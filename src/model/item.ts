@@ -41,13 +41,16 @@ export abstract class Item {
   valueStart = 0
   valueEnd = 0
   kind: ValueKind = ValueKind.String
-  /** The version (see `version.ts`). An `Item` is a `Version`. */
+  /**
+   * The version of the item: timestamp, counter, and the member that wrote it. With these fields,
+   * an `Item` can be used as a `Version`.
+   */
   ms = 0
   counter = 0
   writer = ''
   /**
-   * The tags, encoded as in `tags.ts`. If `tagsLength` is 0, the buffer is left over from an
-   * earlier use and may have been freed. Collections and tombstones have no tags.
+   * The tags, encoded as in `tags.ts`. If `tagsLength` is 0, do not read `tags`: the buffer is left
+   * over from an earlier use and may have been freed. Collections and tombstones have no tags.
    */
   tags: Buffer = NO_BYTES
   tagsStart = 0

@@ -36,18 +36,21 @@ export interface ChangeListener {
    * notification of its own changes, or is empty.
    */
   changed(key: string, database: number, event: KeyEvent, origin: string): void
-  /** The keys with a prefix were invalidated. Each member reports an invalidation once. */
+  /**
+   * Called when all keys with a prefix were invalidated. Each member calls its listeners once for
+   * each invalidation.
+   */
   invalidated(prefix: string, database: number): void
   /**
-   * Any key may have changed. Called after a flush, after a slot has changed its owner, and when
-   * changes may have been missed. While the changes of some member do not arrive, this is called
-   * once a second.
+   * Tells the listener that any key may have changed. Called after a flush, after a slot has
+   * changed its owner, and when changes may have been missed. It is also called once a second for
+   * as long as some other member's changes are not arriving.
    */
   reset(): void
 }
 
 export const EventCode = codes('EventCode', {
-  /** A write and a removal without keyspace notifications. */
+  /** The events for a write and for a removal that publish no keyspace notification. */
   PlainSet: 0,
   PlainDelete: 1,
   Set: 2,

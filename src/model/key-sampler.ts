@@ -1,14 +1,17 @@
 /**
- * Key sampler: picks some of the keys that pass a hot path. A key that is not picked costs one
- * decrement.
+ * Key sampler: picks a sample of the keys that a hot path handles. A key that is not picked costs
+ * only the decrement of a counter.
  *
- * After `restart`, the first 32 keys are all picked. The mean gap then doubles with every 32
- * samples, so a million keys give about 480 samples. Gaps are random, because every n-th key of a
- * repeated sequence would always be the same one.
+ * After `restart`, the first 32 keys are all picked. The mean gap between samples then doubles with
+ * every 32 samples, so a million keys give about 480 samples. The gaps are random, because a fixed
+ * gap could always hit the same key of a repeating sequence.
  */
 import type { Random } from '../lib/random.ts'
 
-/** `count` is the number of keys that the sample stands for. `key` is valid during the call. */
+/**
+ * Receives a sampled key, which is valid only during the call. `count` is the number of keys since
+ * the previous sample, for which this one stands.
+ */
 type Listener = (key: Buffer, count: number) => void
 
 const SAMPLES_PER_DOUBLING = 32

@@ -17,6 +17,6 @@ export interface MissProjection {
    * an estimate.
    */
   readonly projected: readonly (number | null)[]
-  /** The length of the window. */
+  /** The length of the time window that the counts cover, in ms. */
   readonly forMs: number
 }

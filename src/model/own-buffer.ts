@@ -1,10 +1,10 @@
 /**
  * Own buffers: how a value of several megabytes reaches the store without a copy.
  *
- * The operating system provides new memory page by page. So a copy of 48 MiB into a new buffer
- * takes five times as long as a move within one, and two copies would block the event loop for too
- * long. Code that no longer needs the buffer of such a value gives it away, and the store keeps the
- * entry in that buffer.
+ * The operating system provides new memory page by page. So copying 48 MiB into a new buffer takes
+ * five times as long as moving them within a buffer, and two such copies would block the event loop
+ * for too long. Code that no longer needs the buffer of such a value therefore hands the buffer
+ * over, and the store keeps the entry in it.
  */
 
 /**
@@ -13,14 +13,18 @@
  * largest segment of the store.
  */
 export const OWN_BUFFER_BYTES = 4 * 1024 * 1024
-/** With this many bytes in addition to the value, a buffer has room for any key and header. */
+/**
+ * A buffer that is this many bytes longer than its value also has space for the longest key and a
+ * record header, so the store can keep the whole entry in it.
+ */
 export const RECORD_ROOM_BYTES = 72 * 1024
 
 const given = new WeakSet<Buffer>()
 
 /**
- * Transfers the ownership of a buffer to the store. The next write of a value from this buffer may
- * keep and overwrite all of its memory, and then points the written entry at the stored value.
+ * Transfers the ownership of a buffer to the store. When a value in this buffer is next written,
+ * the store may keep the buffer and overwrite any part of it. The store then updates the written
+ * `Entry` to point at the value's new position.
  */
 export function giveAway(buffer: Buffer): void {
   given.add(buffer)

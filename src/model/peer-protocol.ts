@@ -7,7 +7,10 @@
 export const PROTOCOL_MIN = 3
 export const PROTOCOL_MAX = 3
 
-/** The end of each message about a member or a data directory with an unsupported format. */
+/**
+ * The advice at the end of each error message about a member or a data directory with an
+ * unsupported format.
+ */
 export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/guides/backup.md)'
 
 /**

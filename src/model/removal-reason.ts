@@ -25,9 +25,9 @@ export interface Removal {
 export const PRECISION_MS = 1000
 
 /**
- * Returns the removal that explains a missing key better, usually the later one. A flush or a lost
- * slot does not prove that the key existed, so it wins only if it is later by more than
- * `PRECISION_MS`.
+ * Returns the one of two removals that better explains why a key is missing, usually the later one.
+ * A flush or the loss of a slot does not prove that the key existed, so it is chosen only if it is
+ * later by more than `PRECISION_MS`.
  */
 export function laterRemoval(a: Removal, b: Removal): Removal {
   if ((a.reason === null) !== (b.reason === null)) return a.reason === null ? b : a

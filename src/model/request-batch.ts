@@ -10,9 +10,12 @@ import { NO_BYTES } from '../lib/bytes.ts'
 
 /** The default number of requests in a batch. Their data fits into the L1 cache of a processor. */
 export const BATCH_CAPACITY = 32
-/** The capacity limit for requests that must be executed in a single batch. */
+/**
+ * The largest capacity that a batch may have. Such large batches are for requests that must be
+ * executed together.
+ */
 export const MAX_BATCH_CAPACITY = 1024
-/** `valueStart` of a read. */
+/** The value of `valueStart` that marks a request as a read, which has no value. */
 export const NO_VALUE = -1
 
 export class RequestBatch {

@@ -1,17 +1,18 @@
 /**
  * Slot ranges: consecutive slots in the same state.
  *
- * Neighbouring slots usually have the same owner and replicas. So code that reviews all slots
- * decides once for each range, and only compares the other slots with the first. That matters most
- * while members join or leave: V8 then meets new branches and discards its optimized code, and a
- * decision for each slot takes 10 ms and more.
+ * Neighbouring slots usually have the same owner and replicas. So code that reviews all slots makes
+ * its decision once for each range, and merely checks that the other slots equal the first. That
+ * matters most while members join or leave: the code then takes new branches, V8 deoptimizes it,
+ * and deciding slot by slot would take 10 ms or more.
  */
 import { SLOT_COUNT } from './slot.ts'
 import { SlotSet } from './slot-set.ts'
 
 /**
- * The longest range. Without a limit, a constant property would be scanned to its end again for
- * each short range of another property.
+ * The most slots in one range. The end of a range is found by scanning several per-slot properties.
+ * Without a limit, a property that is equal for all slots would be scanned to the last slot again
+ * for every short range.
  */
 const MAX_RANGE_SLOTS = 128
 
@@ -30,7 +31,9 @@ export function sameUntil(bySlot: readonly (object | string | null)[], from: num
 }
 
 /**
- * `sameUntil` for typed arrays. One function for all kinds of arrays would be megamorphic in V8.
+ * Returns the first slot after `from` whose number differs from that of `from`, or `to`. This
+ * duplicates `sameUntil` for typed arrays, because V8 would optimize one function for all kinds of
+ * arrays poorly (megamorphic access).
  */
 export function sameNumberUntil(bySlot: Uint8Array | Uint32Array | Float64Array, from: number, to: number): number {
   const value = bySlot[from]

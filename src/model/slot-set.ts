@@ -10,9 +10,9 @@ const WORDS = BITMAP_BYTES / 4
 /** In an encoded set, this value in place of the number of slots means that the bitmap follows. */
 const WHOLE_BITMAP = 0xffff
 /**
- * The bitmap that all sets share until their first slot is added (copy on write). It is a plain
- * array, because a large cluster creates sets all the time, and V8 allocates a typed array of this
- * size outside the heap.
+ * The empty bitmap that all sets share until their first slot is added (copy on write). Bitmaps are
+ * plain arrays, because a large cluster creates sets all the time, and a typed array of this size
+ * needs a slow allocation outside the heap.
  */
 const NO_WORDS: number[] = Array.from({ length: WORDS }, () => 0)
 
@@ -81,7 +81,10 @@ export class SlotSet {
     return this.has(from) ? from : this.sameUntil(from, SLOT_COUNT)
   }
 
-  /** The first slot for which `has` differs from `has(from)`, or `to`. */
+  /**
+   * Returns the end of the range of slots from `from` on that are either all in the set or all
+   * outside it. The result is at most `to`.
+   */
   sameUntil(from: number, to: number): number {
     const inversion = this.has(from) ? -1 : 0
     for (let slot = from; slot < to; slot = (slot | 31) + 1) {
@@ -132,8 +135,8 @@ export class SlotSet {
   }
 
   /**
-   * Iterates over a snapshot of the slots in ascending order, so the set may change meanwhile.
-   * Filling an array is faster than a generator.
+   * Iterates over a snapshot of the slots in ascending order, so the set may change meanwhile. The
+   * snapshot is an array, because filling one is faster than running a generator.
    */
   [Symbol.iterator](): ArrayIterator<number> {
     const slots: number[] = new Array(this.#size)

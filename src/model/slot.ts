@@ -22,8 +22,8 @@ export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }
  */
 export const UNSHARDED_SLOT = 0
 /**
- * A slot with more entries is never processed as a whole in one turn of the event loop, because
- * that would take over 5 ms.
+ * A slot with more entries than this is never processed as a whole in one turn of the event loop,
+ * because that would take over 5 ms.
  */
 export const SLOT_ENTRIES_PER_TURN = 2048
 

@@ -10,11 +10,15 @@ import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
   /**
-   * Replication's records of the terms and positions of this member's copies, oldest first. The
-   * first record covers all slots. After a start, these are the records of the previous process.
+   * The records in which replication saves the term and the replication position of each slot that
+   * this member stores, oldest first. The first record covers all slots, and later ones update some
+   * of them. Right after a start, these are the records of the previous process.
    */
   readonly copies: readonly Buffer[]
-  /** Appends to `copies`. `isWhole`: the record is for all slots, and replaces the earlier ones. */
+  /**
+   * Logs a record of the terms and replication positions of this member's slots. If `isWhole` is
+   * set, the record covers all slots and replaces the earlier records.
+   */
   writeCopies(record: Buffer, isWhole: boolean): void
   /**
    * The log calls this before it writes a batch of changes. Records that the callback appends
@@ -39,14 +43,14 @@ export interface StoreLog {
   dropped(entry: Entry): void
   /** Whether the response to a write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean
-  /** The number of changes so far. */
+  /** The number of changes that the store has reported to the log so far. */
   readonly changes: number
   /**
    * Calls `done` once, perhaps synchronously: with true when all changes so far are on disk, with
    * false if the disk has failed or `timeoutMs` has passed. Call this only if `syncsWrites` is set.
    */
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
-  /** The copy of a slot was deleted. */
+  /** This member's copy of a slot was deleted, with all its entries. */
   slotDropped(slot: number): void
   /** The store has got a new invalidation rule for a database or a prefix. */
   invalidated(rule: InvalidationRule): void

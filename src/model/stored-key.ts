@@ -1,21 +1,25 @@
 /**
  * Stored keys: the keys of several databases in one key space.
  *
- * A key of database 1 to 15 has a prefix of two bytes: zero and the number. Keys of database 0 are
- * stored as they are, unless they are empty or begin with a zero byte. These get the prefix zero
- * and 31, so that they are never taken for keys of another database. The numbers 16 to 29 are for
- * entries that no client sees.
+ * A key of database 1 to 15 has a prefix of two bytes: zero and the database number. Keys of
+ * database 0 are stored as they are, unless they are empty or begin with a zero byte. Those keys
+ * get the prefix bytes 0 and 31, so that they are never taken for keys of another database. The
+ * database numbers 16 to 29 are for internal entries that no client sees.
  */
 
 /** The number of databases that clients can select. */
 export const DATABASES = 16
 /** The size of an array that is indexed by the result of `databaseOf`. */
 export const DATABASE_NUMBERS = 32
-/** The second byte in the prefix of those keys of database 0 that need a prefix. */
+/**
+ * A key of database 0 that is empty or starts with a zero byte is escaped with a two-byte prefix:
+ * zero, and this number.
+ */
 const ESCAPED = 31
 export const PREFIX_BYTES = 2
 /**
- * The second byte in the prefix of a lease's key. The third byte is the database of the leased key.
+ * Leases are stored as internal entries. The key of a lease starts with three bytes: zero, this
+ * number, and the database of the leased key.
  */
 export const LEASES = 16
 export const LEASE_PREFIX_BYTES = 3

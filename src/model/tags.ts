@@ -21,7 +21,9 @@ export const MAX_TAG_BYTES = 255
 const MS_BYTES = 6
 const STAMP_BYTES = 8
 
-/** Invalidates the entries that were given a tag at or before the stamp. */
+/**
+ * A rule that invalidates the entries that were given a certain tag at or before the rule's stamp.
+ */
 export interface TagRule extends Stamp {
   /** The hash of the tag, from `hashTag`. */
   readonly hash: number
@@ -78,8 +80,9 @@ export function hashTags({ key, keyStart, tags, tagsStart, tagsLength }: Item, h
 }
 
 /**
- * Identifies a tag of a database by 53 bits (cyrb53), in messages and on disk. If two tags have the
- * same hash, each also invalidates the entries of the other.
+ * Returns a 53-bit hash (cyrb53) of a database and a tag name, which identifies the tag in messages
+ * and on disk. If two tags have the same hash, invalidating one also invalidates the entries of the
+ * other.
  */
 export function hashTag(database: number, name: Buffer, start: number = 0, end: number = name.length): number {
   let low = Math.imul(0xdeadbeef ^ database, 2654435761)

@@ -1,15 +1,16 @@
 /**
- * Time history: tells which stamps are certainly older than a span of monotonic time.
+ * Time history: tells which stamps were certainly created more than a given duration ago.
  *
- * Stamp time can jump forward (`hybrid-clock.ts`). A stamp that was created within the span is not
- * below the earliest value that stamp time had in it, so any lower stamp is older than the span.
- * Nothing is known about the time before the first record, so a new process finds no old stamps.
+ * The time that stamps carry can jump forward (`hybrid-clock.ts`), so a stamp can look older than
+ * it is. The history therefore records the lowest value that this time had during the duration. Any
+ * lower stamp must have been created earlier. Nothing is known about the time before the first
+ * record, so a new process considers no stamp old at first.
  */
 
 interface Period {
   /** The start of the period in monotonic time. It ends where the next period begins. */
   readonly fromMs: number
-  /** Stamp time minus monotonic time. */
+  /** The offset, in ms, that converts monotonic time into the time of stamps during this period. */
   readonly offsetMs: number
 }
 
@@ -23,8 +24,8 @@ export class TimeHistory {
   }
 
   /**
-   * Records that from the monotonic time `nowMs` on, the stamp time of every member is at least
-   * monotonic time plus `offsetMs`.
+   * Records that, from the monotonic time `nowMs` on, every member creates stamps with a time of at
+   * least monotonic time plus `offsetMs`.
    */
   record(nowMs: number, offsetMs: number): void {
     const periods = this.#periods
@@ -33,8 +34,9 @@ export class TimeHistory {
   }
 
   /**
-   * Returns the lowest stamp time during the `spanMs` before the monotonic time `nowMs`, or minus
-   * infinity if the history is shorter. O(changes of the offset in the span).
+   * Returns the lowest timestamp that a stamp created in the last `spanMs` can have. `nowMs` is
+   * monotonic time. Returns minus infinity if the history does not reach back that far.
+   * O(changes of the offset in the span).
    */
   earliestMs(nowMs: number, spanMs: number): number {
     const sinceMs = nowMs - spanMs

@@ -1,9 +1,10 @@
 /**
- * Timing: a stopwatch that says where the time of one request went, for the slow log and for spans.
+ * Timing: a stopwatch that says where the time of one request went, for the slow log and for
+ * tracing spans.
  *
  * A request is in one phase at a time, so the phases add up to its duration. It begins in
- * `execute`, and the cache changes the phase only if the request has to wait. A request with
- * several operations is in the phase that one of them entered last.
+ * `execute`, and the cache changes the phase only if the request has to wait. If a request has
+ * several operations, the latest phase change by any of them sets the phase of the request.
  */
 import type { Clock } from '../lib/clock.ts'
 
@@ -68,7 +69,8 @@ export class Timing implements Phases {
   /** Adds the time until `nowMs` to the current phase. */
   update(nowMs: number = this.#clock.now()): this {
     const ms = nowMs - this.#sinceMs
-    // A time from `Clock.cachedNow` can be earlier than the start of the phase.
+    // Ignore a negative duration. It occurs if `nowMs` is a cached time from before the start of
+    // the phase.
     if (ms <= 0) return this
     this.#sinceMs = nowMs
     if (this.#phase === 'execute') this.executeMs += ms
@@ -79,8 +81,9 @@ export class Timing implements Phases {
   }
 
   /**
-   * Moves the times that the primary has reported from `forwardMs` to the other phases. The total
-   * stays the same. The reports of parallel operations overlap, so only the longest one counts.
+   * Splits up the time spent waiting for the primary: the durations that the primary has reported
+   * are subtracted from `forwardMs` and added to the matching phases. The total stays the same.
+   * Parallel operations overlap in time, so only the longest report is used.
    */
   addRemote(queueMs: number, executeMs: number, replicateMs: number): void {
     const reportedMs = queueMs + executeMs + replicateMs

@@ -18,8 +18,8 @@ export const ZERO_STAMP: Stamp = { ms: 0, counter: 0 }
 export const MAX_COUNTER = 0xffff
 
 /**
- * The latest stamp that is accepted from others (year 6429). The limit leaves room for later stamps
- * in 48 bits.
+ * The latest timestamp that is accepted in a received stamp (year 6429). It is half of the 48-bit
+ * range, so later stamps can always be created without overflow.
  */
 export const MAX_STAMP_MS = 2 ** 47
 
@@ -49,7 +49,10 @@ export function formatVersion(version: Version): string {
 export const MAX_WRITER_BYTES = 255
 const VERSION = /^(\d{1,15})-(\d{1,5})-(.+)$/s
 
-/** Returns `null` if `text` is not the result of `formatVersion`. */
+/**
+ * Parses a version in the format `ms-counter-writer`. Returns `null` if the text is not a valid
+ * version.
+ */
 export function parseVersion(text: string): Version | null {
   const [, ms, counter, writer] = VERSION.exec(text) ?? []
   if (writer === undefined || Number(ms) >= MAX_STAMP_MS || Number(counter) > MAX_COUNTER) return null
