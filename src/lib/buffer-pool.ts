@@ -9,7 +9,10 @@ import { garbage } from './garbage.ts'
 
 /** Smaller buffers are not reused. */
 export const MIN_POOLED_BYTES = 32 * 1024
-/** Memory that unused buffers may keep. A larger buffer is freed when it is released. */
+/**
+ * The most memory that the pool keeps in unused buffers. A single buffer above this size is freed
+ * instead of pooled.
+ */
 export const MAX_IDLE_BYTES = 16 * 1024 * 1024
 /** There are 2^3 sizes between two powers of two, so a buffer wastes at most an eighth. */
 const SIZE_BITS = 3
@@ -22,8 +25,8 @@ export class BufferPool {
   /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
   take(bytes: number): Buffer {
     if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes)
-    // Report the bytes even if a buffer is reused: storing a large value can turn a segment of the
-    // store into garbage.
+    // Count these bytes towards the next check for garbage even if a buffer is reused, because
+    // storing the large value may leave one of the store's memory segments as garbage.
     garbage.report(bytes)
     const step = 2 ** (31 - Math.clz32(bytes) - SIZE_BITS)
     const size = Math.ceil(bytes / step) * step

@@ -54,7 +54,7 @@ export function endsWith(bytes: Bytes, start: number, end: number, suffix: Bytes
 /** Up to this length, copying byte by byte is faster than a call into Node's native code. */
 const SHORT_BYTES = 24
 
-/** Copies `from[start, end)` to `to[at]`, which must have room. Allocates nothing. */
+/** Copies `from[start, end)` to `to[at]`. The target must be long enough. Allocates nothing. */
 export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, at: number): void {
   if (end - start > SHORT_BYTES) {
     from.copy(to, at, start, end)
@@ -82,8 +82,8 @@ const INITIAL_CAPACITY = 1024
 /** A `ByteWriter` that needs more than this many bytes takes its buffer from the buffer pool. */
 const MAX_OWN_CAPACITY = 512 * 1024
 /**
- * A scratch writer (see `ByteWriter.scratch`) keeps a buffer up to this size between requests.
- * Lower: the writer has to grow again more often.
+ * A shared scratch writer keeps its buffer between requests only up to this size. Lower: the writer
+ * has to grow its buffer again more often.
  */
 const MAX_SCRATCH_CAPACITY = 2 * 1024 * 1024
 
@@ -97,9 +97,9 @@ export class ByteWriter {
   }
 
   /**
-   * Returns a scratch writer: one that all requests share. Its content is valid only until the
-   * current callback has returned. The writer then releases a large buffer, so that one large
-   * request does not occupy memory permanently.
+   * Returns a writer that is meant to be shared by all requests. Its content is valid only until
+   * the current synchronous code has returned. The writer then releases its buffer if that has
+   * grown large, so that one large request does not hold memory forever.
    */
   static scratch(): ByteWriter {
     const writer = new ByteWriter()
@@ -135,8 +135,9 @@ export class ByteWriter {
   }
 
   /**
-   * Like `reset`, but returns a large buffer to the buffer pool. Nothing may use an earlier view
-   * afterwards, because others write into it.
+   * Empties the writer like `reset`, and returns its buffer to the buffer pool if the buffer is
+   * large. Earlier views must not be used afterwards, because the next user of the buffer
+   * overwrites them.
    */
   recycle(): void {
     this.#length = 0
@@ -249,8 +250,9 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return
     let capacity = this.#buffer.length * 2
     while (capacity < needed) capacity *= 2
-    // A buffer of this size is not pooled, so skip a doubling: unwritten pages take no memory, but
-    // an outgrown buffer does until it is freed.
+    // Once a scratch writer is too large for the buffer pool, jump straight to a much larger
+    // buffer. Its unwritten pages take no memory, whereas each further doubling would leave a fully
+    // written buffer behind.
     if (this.#isScratch && capacity > MAX_IDLE_BYTES) capacity = Math.max(capacity, 4 * MAX_IDLE_BYTES)
     const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)
@@ -260,8 +262,8 @@ export class ByteWriter {
   }
 
   /**
-   * Releases the buffer after the current callback. This is a separate method, because a closure in
-   * `#reserve` would cost every call an allocation.
+   * Releases the large buffer after the current callback. This is a separate method because a
+   * closure inside `#reserve` would make every call of `#reserve` allocate.
    */
   #recycleLater(): void {
     garbage.releaseLater(() => this.recycle())

@@ -7,14 +7,17 @@ export interface Certificate {
   readonly key: string
   /** The CAs that must have issued the certificates of the other side, in PEM. */
   readonly ca: string | undefined
-  /** The wall-clock time at which any certificate of the chain, or every CA, has expired. */
+  /**
+   * When the certificate becomes unusable, in ms since 1970: as soon as one certificate of the
+   * chain has expired, or all CAs have.
+   */
   readonly expiresMs: number
 }
 
 /**
  * Parses the contents of a certificate file, its key file and, optionally, a CA file. Throws if the
- * key does not belong to the certificate, or if a certificate of the chain or all CAs are not valid
- * at `nowMs` of the wall clock. The message does not contain the key.
+ * key does not belong to the certificate, if a certificate of the chain is not valid at the
+ * wall-clock time `nowMs`, or if no CA is valid then. The error message never contains the key.
  */
 export function parseCertificate([cert = '', key = '', ca]: readonly string[], nowMs: number): Certificate {
   const chain = certificatesIn(cert, 'the certificate file')

@@ -34,8 +34,8 @@ export interface Clock {
 }
 
 /**
- * Returns a function that calls `fn` after `delay` ms, or at the end of the turn for `soon`, unless
- * such a call is pending already.
+ * Returns a function that schedules a call of `fn`, unless one is already scheduled. The call
+ * happens after `delay` ms, or at the end of this turn of the event loop if `delay` is `soon`.
  */
 export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void): () => void {
   let isPending = false

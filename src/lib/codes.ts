@@ -13,23 +13,25 @@ declare const GROUP: unique symbol
 type Values = Readonly<Record<string, number>>
 type Group<Name, T> = { readonly [Member in keyof T]: T[Member] & { readonly [GROUP]: Name } }
 
-/** Any code of a group. */
+/** The union type of all codes in a group that `codes` has defined. */
 export type CodeOf<G> = G[keyof G]
 
 /**
- * The type of several flags of a group, combined with `|`. The operator drops the brand, so this
- * type accepts plain numbers too.
+ * The type of several flags of a group, combined with `|`. TypeScript types the result of `|` as a
+ * plain number, so this type has to accept plain numbers too.
  */
 export type BitsOf<Name> = number & { readonly [GROUP]?: Name }
 
-/** Defines a group. No two codes may have the same value. */
+/**
+ * Defines a named group of integer codes, like an enum. Throws if two codes have the same value.
+ */
 export function codes<const Name extends string, const T extends Values>(name: Name, values: T): Group<Name, T> {
   const numbers = Object.values(values)
   if (new Set(numbers).size < numbers.length) throw new RangeError(`two codes of ${name} have the same value`)
   return Object.freeze(values) as Group<Name, T>
 }
 
-/** Defines a group whose codes are one bit each. */
+/** Defines a named group of flags. Each flag must be a single bit. */
 export function flags<const Name extends string, const T extends Values>(name: Name, values: T): Group<Name, T> {
   for (const bit of Object.values(values))
     if (bit <= 0 || (bit & (bit - 1)) !== 0) throw new RangeError(`the flag ${bit} of ${name} is not one bit`)

@@ -19,7 +19,7 @@ const MAX_FILE_BYTES = 1024 * 1024
 export interface WatchedFiles<T> {
   /** The name of the files in log messages, such as `member keys`. */
   readonly name: string
-  /** One value is read from all files together, such as a certificate and its key. */
+  /** The files from which one value is parsed together, such as a certificate and its key. */
   readonly paths: readonly string[]
   /** If set, a missing file counts as an empty one, as for an optional Secret. */
   readonly isOptional?: boolean
@@ -49,7 +49,10 @@ interface FileState {
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
   const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
-  /** The last completely written state of each file. Its content may still be invalid. */
+  /**
+   * The state of each file when it was last seen completely written. Being complete does not mean
+   * that the content is valid.
+   */
   const complete = await read()
   let current = complete.map(({ content }) => content)
   const first = parse(current)
@@ -92,8 +95,9 @@ export async function readFileBounded(path: string): Promise<string> {
 }
 
 async function readState(path: string, isOptional: boolean): Promise<FileState> {
-  // The inode number alone does not identify a file, because it is reused. The real path does: the
-  // kubelet creates a new folder for each version.
+  // Resolve the real path, which is part of the file's identity. The inode number alone could miss
+  // a replaced file, because inode numbers are reused. The real path changes, because the kubelet
+  // creates a new folder for each version.
   const target = await realpath(path).catch(() => path)
   const file = await open(target, 'r').catch((error: NodeJS.ErrnoException) => {
     if (isOptional && error.code === 'ENOENT') return null

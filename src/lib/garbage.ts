@@ -19,11 +19,14 @@
 import { getHeapStatistics } from 'node:v8'
 import { isMarkedAsUntransferable } from 'node:worker_threads'
 
-/** Memory is measured after this many reported bytes. A measurement takes a few microseconds. */
+/**
+ * The memory in buffers is measured each time callers have reported this many bytes of allocations.
+ * A measurement takes a few microseconds.
+ */
 const MEASURE_BYTES = 256 * 1024
 /**
- * The young generation is collected when buffer memory has grown by this much. Lower: more buffers
- * are still in use then, and move to the old generation.
+ * The young generation of the heap is collected when the memory in buffers has grown by this much.
+ * Lower: more buffers are still in use at the collection, and are promoted to the old generation.
  */
 const YOUNG_BYTES = 4 * 1024 * 1024
 /**
@@ -32,21 +35,21 @@ const YOUNG_BYTES = 4 * 1024 * 1024
  */
 const OLD_BYTES = 8 * 1024 * 1024
 /**
- * A large heap takes longer to collect, so the surviving buffers may also grow to this share of the
- * heap's size.
+ * A large heap takes longer to collect. So a full collection also waits until the buffers that have
+ * survived young collections amount to this share of the heap's size.
  */
 const OLD_SHARE = 1 / 4
 /**
- * If buffers have grown by this much since the last collection, the whole heap is collected at
- * once, not only the young generation. A very large message is copied again right away, and the
- * copies of the previous one must be gone first.
+ * If the memory in buffers has grown by this much since the last collection, the whole heap is
+ * collected at once. Such growth comes from a very large message that is about to be copied again,
+ * and the copies of the previous message must be freed before that.
  */
 const BURST_BYTES = 32 * 1024 * 1024
 
 /**
  * The value for `Buffer.poolSize`, the size of the blocks from which Node cuts small buffers. A
- * block of the default 64 KiB is in use for so long that it reaches the old generation. Small
- * requests alone would then make this module collect the whole heap.
+ * block of the default 64 KiB stays in use for so long that it reaches the old generation, where
+ * only a full garbage collection frees it. Even small requests would then trigger full collections.
  */
 export const SHARED_BLOCK_BYTES = 8 * 1024
 
@@ -61,7 +64,10 @@ export interface Heap {
 /** The buffers that will be freed after the current callback. */
 const discarded = new WeakSet<ArrayBufferLike>()
 
-/** The heap of this process. `storeBytes` returns the size of the store, which is no garbage. */
+/**
+ * Returns the heap of this process. `storeBytes` returns the size of the store, which is subtracted
+ * from the measured buffer memory because it is not garbage.
+ */
 export function processHeap(storeBytes: () => number): Heap {
   return {
     measure: () => {
@@ -74,8 +80,8 @@ export function processHeap(storeBytes: () => number): Heap {
 }
 
 /**
- * Frees a buffer that is still discarded. Skips the blocks that Node shares among small buffers,
- * which it marks as untransferable.
+ * Frees the memory of a discarded buffer, unless `keep` has cancelled that. Skips the blocks that
+ * Node shares among small buffers, which Node marks as untransferable.
  */
 function detach(buffer: ArrayBuffer): void {
   if (discarded.delete(buffer) && !buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
@@ -85,9 +91,9 @@ export class GarbageLimit {
   #heap: Heap | null = null
   #reportedBytes = 0
   /**
-   * The lowest measured buffer memory since the last collection, and since the last major one. A
-   * single measurement after a collection would be too high, because another thread frees the
-   * buffers.
+   * The baselines against which growth is measured: the lowest buffer memory seen since the last
+   * garbage collection, and since the last full one. A single measurement right after a collection
+   * would be too high, because another thread frees the buffers a little later.
    */
   #youngBaseBytes = Number.POSITIVE_INFINITY
   #oldBaseBytes = Number.POSITIVE_INFINITY
@@ -108,7 +114,10 @@ export class GarbageLimit {
     if (this.#heap !== null) this.#limit(this.#heap)
   }
 
-  /** Collects the whole heap now, for memory that `measure` does not see. */
+  /**
+   * Collects the whole heap now. For callers whose garbage holds memory that the measurements of
+   * this class do not include.
+   */
   collect(): void {
     this.#heap?.collect('major')
   }
@@ -123,7 +132,10 @@ export class GarbageLimit {
     this.#heap.defer(() => detach(buffer as ArrayBuffer))
   }
 
-  /** Calls `release`, which gives up some memory, after the running code has returned. */
+  /**
+   * Calls `release` after the current synchronous code has returned. The callback is meant to free
+   * memory that this code may still be using.
+   */
   releaseLater(release: () => void): void {
     this.#heap?.defer(release)
   }

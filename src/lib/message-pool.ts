@@ -7,8 +7,9 @@
  * chunk is reused when all its messages have been freed. One chunk is enough while the receiver
  * keeps up.
  *
- * A message may be freed when it was acknowledged on the only link that it was sent over. Another
- * link may still refer to it, even if that link is broken.
+ * A message may be freed once it is acknowledged, but only if it was sent over a single link. If it
+ * was also sent over an earlier link, that link may still refer to its memory, even if the link is
+ * broken.
  */
 import { buffers } from './buffer-pool.ts'
 import { MESSAGE_HEADROOM } from './bytes.ts'
@@ -76,8 +77,8 @@ export class MessagePool {
   }
 
   /**
-   * Forgets all memory in use, so that it is never reused. Must be called when a link closes,
-   * because the link may still refer to messages.
+   * Gives up all memory that is in use, so that the pool never reuses it. Must be called when a
+   * link closes, because the link may still be reading unsent messages from that memory.
    */
   detach(): void {
     this.#chunks.clear()

@@ -1,6 +1,7 @@
 /**
- * Name cache: remembers the last name as a string and as bytes. Messages repeat the same writer's
- * name, so that most conversions allocate nothing.
+ * Name cache: converts names between strings and UTF-8 bytes, and remembers the last one.
+ * Consecutive entries usually name the same member as their writer, so most conversions allocate
+ * nothing.
  */
 import { NO_BYTES, textAt } from './bytes.ts'
 

@@ -6,8 +6,8 @@
  */
 
 /**
- * The length limits of a key. Shorter keys can be guessed, and HMAC-SHA-256 would hash longer ones
- * down first.
+ * The length limits of a secret key. A shorter key could be guessed. A longer key gains nothing,
+ * because HMAC-SHA-256 would first reduce it to its hash.
  */
 export const MIN_SECRET_BYTES = 16
 export const MAX_SECRET_BYTES = 64

@@ -8,8 +8,8 @@
 import type { Clock } from './clock.ts'
 
 /**
- * The longest time for which one client is served. The command that is running then still
- * completes.
+ * The longest time for which one client is served before other clients get their share. A command
+ * that is running when the time is up still completes.
  */
 export const TIME_SLICE_MS = 2
 /** Number of short steps between two reads of the clock. */
@@ -48,8 +48,9 @@ export class TimeSlice {
 }
 
 /**
- * Calls `each` with the items in order until it returns false, and then `done`. Calls `done`
- * synchronously if one time slice is enough.
+ * Calls `each` for the items in order, until it returns false, and then calls `done`. Yields to the
+ * event loop whenever a time slice is used up. If one slice is enough, `done` is called
+ * synchronously.
  */
 export function forEachInSlices<Item>(
   clock: Clock,

@@ -1,4 +1,4 @@
-/** Numbers, names and durations in sentences. */
+/** Formats numbers, lists of names and durations for use in sentences. */
 
 export function countOf(count: number, noun: string): string {
   return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`
