@@ -33,7 +33,10 @@ import { Snapshot, type SnapshotParts } from './snapshot.ts'
 
 export type SyncMode = 'always' | 'everysec' | 'no'
 
-/** A batch below `BATCH_BYTES` is written after this time. */
+/**
+ * A batch of changes that has not reached its full size (`BATCH_BYTES`) is written to disk after
+ * this time.
+ */
 const WRITE_MS = 20
 const SYNC_MS = 1000
 /**
@@ -42,14 +45,14 @@ const SYNC_MS = 1000
  */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
 /**
- * The limit for waiting changes when a record of at least `MIN_POOLED_BYTES` is added. The store's
- * free memory is added to it. This limit is lower because such values also take memory on their way
- * through the member.
+ * A lower limit for the changes that wait to be written, which applies when a large record
+ * (`MIN_POOLED_BYTES` or more) is added. The limit is lower because the member also needs memory to
+ * receive and process such values. Memory that the store does not use is added to this limit.
  */
 const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
 /**
- * A log is replaced by a snapshot when it exceeds both this size and `LOG_SHARE` of the last
- * snapshot.
+ * A log is replaced by a snapshot when the log is larger than this size, and also larger than
+ * `LOG_SHARE` times the size of the last snapshot.
  */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
@@ -85,7 +88,10 @@ export interface DiskLogStats {
   readonly hasFailed: boolean
 }
 
-/** A response that waits until the log has synced this number of `changes`. */
+/**
+ * A response that waits until its write is on disk. `changes` is how many changes the log must have
+ * synced for that.
+ */
 interface Waiter {
   readonly changes: number
   readonly timer: Timer
@@ -107,14 +113,14 @@ export class DiskLog implements StoreLog {
    */
   #file: DiskFile | null = null
   /**
-   * The number of the last log file that was put to use, and of the last one whose creation was
-   * tried.
+   * The sequence numbers of two log files: the last one that was opened for writing, and the last
+   * one that the log tried to create.
    */
   #number: number
   #triedNumber: number
   /**
-   * Whether changes are collected for writing. False from a failure until a new log begins, whose
-   * snapshot covers the changes in between.
+   * Whether changes are collected for writing. After a disk failure, they are ignored until a new
+   * log file begins. The snapshot that starts with that file includes their effects.
    */
   #collects = true
   /**
@@ -130,7 +136,10 @@ export class DiskLog implements StoreLog {
   #isBusy = false
   /** The number of syncs in progress. A sync can overlap with the write of a batch. */
   #syncs = 0
-  /** How many of the `changes` are written, and synced. */
+  /**
+   * How many of the changes so far have been written to the file, and how many have also been
+   * synced.
+   */
   #writtenChanges = 0
   #syncedChanges = 0
   /** Whether a batch was written after the last sync began. */
@@ -139,8 +148,8 @@ export class DiskLog implements StoreLog {
   /** The responses that wait for a sync, oldest first. */
   readonly #waiters = new Set<Waiter>()
   /**
-   * Calls `#proceed` at the end of this turn of the event loop, so that all writes of the turn
-   * share one sync.
+   * Schedules the next disk operation for the end of this turn of the event loop, so that all
+   * writes of the turn share one sync.
    */
   readonly #proceedSoon: () => void
   #timer: Timer | null = null
@@ -150,7 +159,7 @@ export class DiskLog implements StoreLog {
    */
   #rewrite: 'none' | 'due' | 'running' = 'none'
   #snapshot: Snapshot | null = null
-  /** The callback of a `syncAll` that is waiting for the current step to end. */
+  /** The callback of a pending `syncAll`, which waits for the disk operation in progress to end. */
   #allSynced: DiskDone | null = null
   /** When to try again after a failure, by `Clock.now`. */
   #retryMs: number | null = null
@@ -162,7 +171,10 @@ export class DiskLog implements StoreLog {
   #closing: { readonly done: (isComplete: boolean) => void; mayRetry: boolean } | null = null
   #isClosed = false
 
-  /** Begins a new log after those of earlier processes, and a snapshot. */
+  /**
+   * Starts a new log file, numbered after those of earlier processes, and starts to write a
+   * snapshot.
+   */
   constructor(parts: DiskLogParts) {
     const { copies, isIntact, featureLevel, lastNumber, kept } = parts.recovered
     this.#parts = parts
@@ -282,8 +294,8 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Writes and syncs everything, then closes the log. If the files have a gap, tries a last
-   * snapshot. `isComplete` tells `done` whether the files have every change.
+   * Writes and syncs all changes, then closes the log. If an earlier failure has lost changes,
+   * first tries to write a snapshot. `done` is told whether the files now have every change.
    */
   close(done: (isComplete: boolean) => void): void {
     if (this.#isClosed) {
@@ -305,9 +317,10 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Whether the backlog has room for another large record. Atomic units are exempt, because one
-   * alone may exceed this limit. So is the mode `always`, in which dropping the backlog would fail
-   * the waiting writes.
+   * Whether another large record may be added to the changes that wait for the disk. The answer is
+   * always yes during a transaction or script, because a single one may exceed the limit. It is
+   * also always yes in the sync mode `always`, where dropping the waiting changes would fail their
+   * writes.
    */
   #hasRoomForPooled(waitingBytes: number): boolean {
     const { store } = this.#parts
@@ -363,8 +376,9 @@ export class DiskLog implements StoreLog {
 
   #writeAndSync(done: DiskDone): void {
     const file = this.#file
-    // If the log has failed in the mode `always`, the snapshot must fail too. That mode marks no
-    // gap, so recovery would load the snapshot without its log.
+    // If the log has failed in the sync mode `always`, fail the snapshot too. The snapshot may
+    // contain part of a transaction whose rest was in the failed log, and this mode writes no gap
+    // marker that would keep recovery from loading it.
     const end = (): void => done(this.#file === null && this.syncsWrites ? new Error(NO_LOG) : null)
     const sync = (): void => (this.#file === null ? end() : this.#sync(this.#file, end))
     this.#allSynced = null
@@ -411,8 +425,8 @@ export class DiskLog implements StoreLog {
     this.#hasUnsyncedBytes = false
     file.sync((error) => {
       this.#syncs--
-      // A failed sync is a failure even if a later log has begun, because recovery needs this file
-      // too.
+      // A failed sync is a failure even if a later log file has begun, because recovery needs the
+      // older file too.
       if (error !== null) this.#failed(error)
       else if (file === this.#file) {
         this.#unsyncedSinceMs = isAll && bytes === this.bytes ? null : startedMs
@@ -453,8 +467,8 @@ export class DiskLog implements StoreLog {
     this.#next = 'creating'
     if (this.#gapAfter === null || this.syncsWrites) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
-    // Proceed only at the end of the turn, because an atomic unit may be open, and a batch must not
-    // split it.
+    // Write the next batch only at the end of this turn of the event loop. A transaction or script
+    // may be running right now, and its writes must not be split between two batches.
     this.#proceedSoon()
   }
 
@@ -466,9 +480,10 @@ export class DiskLog implements StoreLog {
     }
     this.#next = null
     this.#isBusy = true
-    // Sync the old log before the new one is used. If its end were lost, recovery would skip a
-    // delta that depends on it, but apply the rest of that delta's atomic unit. The mode `no` skips
-    // this sync, which could take longer than changes can wait.
+    // Sync the old log before the new one is used. Otherwise a power cut could lose the end of the
+    // old log but keep the new one. Recovery would then skip a delta whose base version is lost,
+    // and so apply only part of that delta's transaction. The mode `no` skips this sync, because
+    // too many changes could pile up while it runs.
     if (this.#file !== null && this.#gapAfter === null && this.#parts.sync === 'everysec')
       this.#sync(this.#file, change)
     else change()
@@ -511,8 +526,8 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Handles a failure to create a log or a snapshot. If the current log still works, it stays in
-   * use, so the files stay complete.
+   * Handles a failure to create a new log file or a snapshot. If the current log file still works,
+   * it stays in use, so no change is lost.
    */
   #rewriteFailed(error: Error): void {
     this.#rewrite = 'none'
@@ -545,7 +560,8 @@ export class DiskLog implements StoreLog {
     this.#gapAfter = this.#number
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
     this.#markGap()
-    // Fail the waiting responses later, because the store may be in the middle of a change.
+    // Fail the responses that wait for the disk at the end of this turn of the event loop, and not
+    // now, because the store may be in the middle of a change.
     this.#parts.clock.soon(() => {
       for (const waiter of this.#waiters) this.#answer(waiter, false)
     })
@@ -567,8 +583,8 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Takes the next step of closing after all batches are written: a last sync, a last snapshot if
-   * there is a gap, or the end.
+   * Takes the next step of closing the log, once all batches are written: syncs the file, or writes
+   * a last snapshot if changes were lost, or else completes the closing.
    */
   #finishClosing(closing: { mayRetry: boolean }): void {
     if (this.#syncs > 0 || this.#next !== null || (this.#gapAfter !== null && this.#snapshot !== null)) return

@@ -1,9 +1,9 @@
 /**
- * The files of one folder. Tests use a disk in memory.
+ * Disk: asynchronous access to the files of one folder. Tests replace it with a disk in memory.
  *
  * All calls run in Node's pool of four threads, so a volume that stalls does not stop the event
- * loop. They take at most two of the threads, and an urgent write a third. The last one stays free
- * for name lookups and log lines.
+ * loop. Ordinary calls take at most two of the threads, and an urgent write takes a third. The last
+ * thread stays free for DNS lookups and log output.
  */
 import { type FileHandle, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -54,8 +54,8 @@ export class FolderDisk implements Disk {
   }
 
   /**
-   * Runs `calls` when fewer than `MAX_THREADS` others are running. `calls` must make only one file
-   * system call at a time.
+   * Runs `calls` as soon as fewer than `MAX_THREADS` such functions are running, to limit the
+   * threads that disk access occupies. `calls` must make only one file system call at a time.
    */
   async use<T>(calls: () => Promise<T>): Promise<T> {
     if (this.#running < MAX_THREADS) this.#running++
@@ -153,8 +153,8 @@ export function unlessMissing(error: NodeJS.ErrnoException): null {
 }
 
 /**
- * Writes all parts. A write can be partial, for example on a full volume, and the next one then
- * throws the reason.
+ * Writes all parts to the file, repeating the write until nothing is left. On a full volume, for
+ * example, a write first succeeds in part, and only the next write throws the error.
  */
 async function append(handle: FileHandle, parts: readonly Buffer[]): Promise<void> {
   for (let rest = parts; rest.length > 0; ) rest = withoutFirst(rest, (await handle.writev(rest)).bytesWritten)

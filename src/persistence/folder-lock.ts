@@ -1,11 +1,13 @@
 /**
  * Folder lock: keeps a second process from using the same data.
  *
- * The file `lock` names the process that holds it. If that process is visible from here, the lock
- * is valid while the process runs. A process on another machine or in another container is not
- * visible. Its lock is valid while it is renewed, which takes some seconds to find out.
+ * The file `lock` names the process that holds it. If a new process can see that process, the lock
+ * is valid for as long as the holder runs. A holder on another machine or in another container
+ * cannot be seen. Its lock is valid as long as it keeps renewing the file, so the new process
+ * watches the file for some seconds.
  *
- * A process that was paused for that long can lose its lock. Each renewal checks this.
+ * A holder that was paused for that long can lose its lock. Each renewal checks whether that has
+ * happened.
  */
 import { type FileHandle, open, readFile, readlink, rm, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
@@ -14,7 +16,10 @@ import type { Clock, Timer } from '../lib/clock.ts'
 import { type FolderDisk, unlessMissing } from './disk.ts'
 
 const RENEW_MS = 1000
-/** A lock that is not renewed for this long is abandoned. */
+/**
+ * A lock that has not been renewed for this long counts as abandoned, and another process may take
+ * it.
+ */
 const ABANDONED_MS = 6000
 
 interface Owner {
@@ -63,8 +68,8 @@ export class FolderLock {
   }
 
   /**
-   * Releases the lock. Never rejects, because the next process takes over a lock file that was left
-   * behind.
+   * Releases the lock. Errors are ignored, because the next process can take over a lock file that
+   * was left behind.
    */
   async release(): Promise<void> {
     this.#isReleased = true
@@ -108,7 +113,7 @@ export class FolderLock {
     const found = await stat(fileOf(this.#disk), { bigint: true }).catch(unlessMissing)
     if (found === null) return 'nobody'
     const own = await this.#handle.stat({ bigint: true }).catch((error: NodeJS.ErrnoException) => {
-      // Another machine has deleted the file on a network volume.
+      // On a network volume, ESTALE means that another machine has deleted our lock file.
       if (error.code === 'ESTALE') return null
       throw error
     })

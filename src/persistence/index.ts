@@ -1,9 +1,9 @@
 /**
  * Persistence: keeps the entries of one member on disk, so that they survive a restart.
  *
- * A member that finds other members with its slots gets them from there, like a member without a
- * disk. The entries from its disk are used only if no member serves a slot, for example after all
- * were stopped.
+ * If other members are serving its slots, a restarted member fetches the entries from them, like a
+ * member without a disk. The entries from its own disk are used only for slots that no member
+ * serves, for example after all members were stopped.
  */
 import { mkdir } from 'node:fs/promises'
 import type { Clock } from '../lib/clock.ts'
@@ -35,9 +35,9 @@ export class Persistence {
   }
 
   /**
-   * Reads the data of the folder into the store, and logs all later changes there. Rejects if
-   * another process uses the folder, if its data belongs to another member or format, or if it
-   * does not fit into the store.
+   * Loads the data in the folder into the store, and logs all later changes to that folder. Rejects
+   * if another process uses the folder, if the data belongs to another member or has another
+   * format, or if the data does not fit into the store.
    */
   static async open(
     path: string,
@@ -78,7 +78,10 @@ export class Persistence {
     return this.#log.rewrite()
   }
 
-  /** Writes everything that waits, and releases the folder. Rejects if the files lack changes. */
+  /**
+   * Writes all pending changes, and unlocks the folder. Rejects if some changes could not be
+   * written.
+   */
   async close(): Promise<void> {
     const isComplete = await new Promise<boolean>((resolve) => this.#log.close(resolve))
     await this.#lock.release()

@@ -1,7 +1,8 @@
 /**
- * Log folder: the files beside the current log and snapshot. It marks gaps, removes files that a
- * snapshot has replaced, and measures the free space. Its tasks run one after the other, and a
- * stalled disk lets at most one of each kind wait.
+ * Log folder: housekeeping in the data directory. It creates the marker files for lost changes
+ * (gaps), removes files that a snapshot has replaced, and measures the free space. Its tasks run
+ * one after the other. At most one task of each kind is queued, so a stalled disk cannot make the
+ * queue grow.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -59,9 +60,10 @@ export class LogFolder {
   }
 
   /**
-   * Removes the existing logs and snapshots if that makes room for a snapshot of `bytes`, and then
-   * calls `then`. Call this only if a gap has made these files outdated. The gap markers stay, in
-   * case a file cannot be removed.
+   * Deletes the existing logs and snapshots if that is necessary and sufficient to free `bytes` for
+   * a new snapshot, and then calls `then`. Call this only if these files are outdated because later
+   * changes were lost. The marker files that say so are kept, in case an outdated file cannot be
+   * deleted.
    */
   makeRoom(bytes: number, then: () => void): void {
     const remove = (sizes: FileSizes, done: () => void): void => {
@@ -115,7 +117,8 @@ export class LogFolder {
   }
 
   /**
-   * Lists the files. An error gives an empty list, so old files then stay until the next snapshot.
+   * Lists the files. An error results in an empty list, so nothing is deleted, and old files stay
+   * until the next snapshot.
    */
   #list(done: (sizes: FileSizes) => void): void {
     this.#disk.list((sizes) => done(sizes instanceof Error ? new Map() : sizes))

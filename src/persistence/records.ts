@@ -180,7 +180,10 @@ export class BatchWriter {
   }
 }
 
-/** The length of the records of the batch at `buffer[at]`, or -1 without an intact header. */
+/**
+ * Returns the length of the records in the batch that starts at `buffer[at]`, or -1 if the batch
+ * header is damaged.
+ */
 export function batchBytes(buffer: Buffer, at: number): number {
   if (buffer.readUInt32BE(at) !== BATCH_MARK) return -1
   const isIntact = crc32(buffer.subarray(at, at + HEADER_CRC_AT)) === buffer.readUInt32BE(at + HEADER_CRC_AT)
@@ -192,7 +195,10 @@ export function isIntact(buffer: Buffer, at: number, bytes: number): boolean {
   return crc32(buffer.subarray(start, start + bytes)) === buffer.readUInt32BE(at + 8)
 }
 
-/** The next position at which a batch may begin, or -1. */
+/**
+ * Searches for the marker bytes with which every batch begins. Returns their next position from
+ * `from` on, or -1.
+ */
 export function nextBatch(buffer: Buffer, from: number): number {
   return buffer.indexOf(MARK_BYTES, from)
 }

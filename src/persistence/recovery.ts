@@ -2,20 +2,21 @@
  * Recovery: reads the files of an earlier process into the store.
  *
  * The last complete snapshot comes first, then the logs that were begun with it or later. A file
- * that was cut at any byte loses only what was not written completely. A damaged batch is skipped.
- * Recovery searches for the mark of the next batch only if the header is damaged, because a value
- * may look like a batch.
+ * that was cut at any byte loses only what was not written completely. A damaged batch is skipped
+ * by the length in its header. Only if the header is damaged too does recovery search for the
+ * marker bytes of the next batch, because a stored value may contain such bytes.
  *
  * If changes are missing elsewhere than at the end of a log, any earlier entry may have been
  * replaced or deleted. So only what follows a damaged part of a log, or a marked gap, is loaded.
  *
- * The store keeps its limit and evicts by its policy. If it has no room, that may be due to entries
- * that a later record removes. So the files are read again for fewer slots at a time. If that does
- * not help either, the recovery fails: the next snapshot would lack the entries.
+ * The store keeps its memory limit and evicts by its policy. If it runs out of memory, the cause
+ * may be entries that a later record would remove. So the files are read again for fewer slots at a
+ * time. If that does not help either, the recovery fails, because the next snapshot would lose the
+ * missing entries for good.
  *
- * Expired entries make room first, but a later delta may have extended the expiry of one. If a
- * delta then finds no entry, the files are read again, and expiry is judged by the time of each
- * record instead of the current time.
+ * To free memory, the store removes expired entries first, but a later delta may have extended the
+ * expiry of such an entry. If a delta then finds no entry, the files are read again, and expiry is
+ * judged by the time of each record instead of the current time.
  */
 
 import { CommandRunner } from '../collections/index.ts'
@@ -55,15 +56,18 @@ import {
   readFileHeader,
 } from './records.ts'
 
-/** A batch header with a greater length counts as damaged, because the log writes no such batch. */
+/**
+ * A batch header that states a length above this limit counts as damaged, because the log never
+ * writes such a long batch.
+ */
 const MAX_BATCH_BYTES = 128 * 1024 * 1024
 /** An upper bound for the size of a file header. */
 const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
 /**
- * The memory above the limit that recovery may use if the store refuses entries. A store that was
- * full needs it, because it had used its reserve, and because its rebuilt indexes have another
- * shape.
+ * If the store refuses entries during recovery, its memory limit is temporarily raised by this
+ * share. The data of a full store needs that margin, because the store had used part of its reserve
+ * of free memory, and because rebuilt indexes can take more memory.
  */
 const SPARE_SHARE = 1 / 32
 const MIN_SPARE_BYTES = 1024 * 1024
@@ -98,15 +102,17 @@ export interface Recovered {
   readonly evicted: number
   /** Whether changes were missing in the files. The entries before that gap were left out. */
   readonly hadGap: boolean
-  /** Files that were not loaded completely, and must not be deleted by the next snapshot. */
+  /** The files that were not loaded completely. The next snapshot must not delete them. */
   readonly kept: ReadonlySet<string>
-  /** The highest number of a file, or 0. */
+  /**
+   * The highest sequence number in the name of a log, snapshot or gap file, or 0 if there is none.
+   */
   readonly lastNumber: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
   /**
-   * Replication's records of the terms and positions of this member's copies. See
-   * `StoreLog.copies`.
+   * The records in which replication has saved the term and the replication position of each stored
+   * slot. See `StoreLog.copies`.
    */
   readonly copies: Buffer[]
   /** Whether all entries were loaded, apart from the last changes that had not reached the disk. */
@@ -148,7 +154,7 @@ export class Recovery {
   /** The current pass over the files loads the slots in `[#firstSlot, #endSlot)`. */
   #firstSlot = 0
   #endSlot = SLOT_COUNT
-  /** Bytes were skipped in this file since its last intact batch. */
+  /** Whether damaged bytes were skipped in the current file since its last intact batch. */
   #hasSkipped = false
   /** The files have damage that a power cut does not explain. */
   #isDamaged = false
@@ -158,7 +164,10 @@ export class Recovery {
   #earlierMaxBytes = 0
   #featureLevel = 0
   #nowMs = 0
-  /** Whether a delta has found no entry to apply to, although its result has not expired. */
+  /**
+   * Whether recovery has met a delta whose key was missing from the store, although the key should
+   * still be live after that delta. The entry may have been removed too early as expired.
+   */
   #missesEntry = false
   /**
    * The time of the earliest delta in the files. An entry that had expired by then cannot be needed
@@ -166,8 +175,9 @@ export class Recovery {
    */
   #firstDeltaMs = Number.POSITIVE_INFINITY
   /**
-   * The time of the latest log record so far, which is used in place of the current time for
-   * expiry. Infinite while the current time is used.
+   * The time of the latest log record so far. When recovery rereads the files because it has
+   * expired entries too early, it judges expiry by this time instead of the current time. Infinite
+   * otherwise.
    */
   #logMs = Number.POSITIVE_INFINITY
   #isInLog = false
@@ -224,7 +234,10 @@ export class Recovery {
     }
   }
 
-  /** Calls `readFiles` until all slots are loaded. Usually one pass is enough. */
+  /**
+   * Calls `readFiles` until all slots are loaded. Usually one pass over the files is enough. If the
+   * store runs out of memory, further passes use a raised limit, and then fewer slots at a time.
+   */
   *#load(readFiles: () => Steps<void>): Steps<void> {
     const store = this.#store
     const { maxBytes } = store.stats()
@@ -256,9 +269,9 @@ export class Recovery {
   }
 
   /**
-   * Returns the memory that recovery may use above the limit. Unless the limit was lowered, that
-   * includes the amount by which atomic units may have exceeded it, so that everything the store
-   * held fits again.
+   * Returns how many bytes recovery may use above the memory limit. The previous process may have
+   * exceeded the limit to complete a transaction, so that allowance is included, and everything
+   * that it held fits again. The allowance is left out if the limit has been lowered since.
    */
   #spareBytes(maxBytes: number): number {
     const overdraftBytes = maxBytes >= this.#earlierMaxBytes ? MAX_OVERDRAFT_BYTES : 0
@@ -309,12 +322,15 @@ export class Recovery {
     if (this.#isFull || intactBytes === size) return
     if (length > 0) this.#skip(file, length)
     const isCut = size < fileHeader(owner).length || (yield* this.#isCut(disk, file, intactBytes, size))
-    // A power cut can explain a truncated log, but not a truncated snapshot, which gets its name
-    // only after it is synced.
+    // A power cut can explain a truncated log, but not a truncated snapshot, because a snapshot
+    // gets its final file name only after it is synced.
     if (!isCut || file.startsWith('snapshot')) this.#noteDamage(file)
   }
 
-  /** Whether a power cut explains the end of a file: a batch is incomplete, or ends with zeros. */
+  /**
+   * Whether a power cut can explain the unreadable end of a file, from the position `from` on. That
+   * is the case if the last batch is incomplete, or if the file ends with zeros.
+   */
   *#isCut(disk: Disk, file: string, from: number, size: number): Steps<boolean> {
     if (size - from < BATCH_HEADER_BYTES) return true
     const bytes = this.#buffer.subarray(0, BATCH_HEADER_BYTES)
@@ -353,7 +369,8 @@ export class Recovery {
         continue
       }
       const next = isPossible ? end : nextBatch(buffer, at + 1)
-      // If no batch mark was found, keep the last bytes, because they may be the start of one.
+      // If the marker bytes of a next batch were not found, do not skip the last few bytes of the
+      // buffer, because a batch header may begin there.
       const skipped = (next < 0 ? buffer.length - BATCH_HEADER_BYTES + 1 : next) - at
       this.#skip(file, skipped)
       at += skipped
@@ -367,8 +384,8 @@ export class Recovery {
   }
 
   /**
-   * Handles damage in a file. A damaged snapshot only lacks entries. Damage in a log may hide
-   * changes to any entry loaded so far, so these entries are dropped.
+   * Handles damage in a file. Damage in a snapshot only loses some entries. A damaged part of a log
+   * may have changed or deleted any entry loaded so far, so all those entries are dropped.
    */
   #noteDamage(file: string): void {
     this.#hasSkipped = false
@@ -501,8 +518,9 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
     )
-  // This setting determines the slots of keys. After a change, the keys of one slot would be spread
-  // over the directories of several members, and only one of these parts would survive.
+  // Refuse data that was written with other unsharded databases, because that setting determines
+  // the slots of keys. After a change, the keys of one slot would be spread over the directories of
+  // several members, and only one member's part would survive.
   if (unshardedDatabases !== (owner.unshardedDatabases ?? 0)) {
     const databases = Array.from({ length: DATABASES }, (_, i) => i).filter((i) => (unshardedDatabases >> i) & 1)
     throw new Error(

@@ -1,10 +1,11 @@
 /**
  * Snapshot: writes all entries of the store to one file, while requests are served.
  *
- * Each turn of the event loop adds a small part, and more if the turn has changed many entries. So
- * the pause is in proportion to the other work of the turn, and the snapshot is complete before the
- * log that began with it is large. The file gets its name when it is complete and synced,
- * and the log is synced too: the file can have a part of an atomic unit, and the log has the rest.
+ * Each turn of the event loop adds a small part to the snapshot, and a larger part if the turn has
+ * changed many entries. So the pause is in proportion to the other work of the turn, and the
+ * snapshot is complete before the log that began with it is large. The file gets its final name
+ * only when it is complete and synced, and the log is synced too. The log is needed because the
+ * snapshot may contain only part of a transaction's writes.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -24,11 +25,15 @@ const PART = 'snapshot.part'
  */
 const STEP_BYTES = 16 * 1024
 /**
- * The most slots that one turn scans while the store has entries hidden by an invalidation. Those
- * take time to skip, but do not count towards `STEP_BYTES`.
+ * The most slots that the snapshot scans in one turn of the event loop while the store has
+ * invalidated entries. Skipping those entries takes time but writes no bytes, so the byte limit
+ * `STEP_BYTES` alone would not bound the pause.
  */
 const HIDDEN_SLOTS = 64
-/** A snapshot grows this many times as fast as the log. Lower: more disk space is needed. */
+/**
+ * For each byte that is added to the log, the snapshot writes this many extra bytes, so that it
+ * finishes before the log grows large. Lower: more disk space is needed.
+ */
 const PACE = 4
 /** Backpressure: the snapshot pauses while this many bytes wait for the disk. */
 const MAX_WAITING_BYTES = 2 * 1024 * 1024
@@ -72,7 +77,10 @@ export class Snapshot {
   #spare = new BatchWriter()
   #slot = 0
   #position: number | null = null
-  /** The size of the log at the last step. */
+  /**
+   * The size of the log when the snapshot last added entries. The log's growth since then decides
+   * how much the snapshot adds next.
+   */
   #logBytes = 0
   #isWriting = false
   #isPaused = false
