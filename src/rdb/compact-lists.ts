@@ -41,8 +41,9 @@ export function readListpack(bytes: Buffer, each: Each): void {
     else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
     else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
     else throw new MalformedError(`a listpack has no encoding ${first}`)
-    // Skip the length that follows each item, which is encoded in groups of 7 bits. For the largest
-    // length of each field size, Redis writes an extra empty group first, and Valkey does not.
+    // Skip the back length, which follows each item and stores the item's length in 7 bits per
+    // byte. For a length that exactly fills these bytes, Redis may write an extra zero byte first,
+    // while Valkey does not, so both forms are accepted.
     const length = reader.at - start
     reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
   }

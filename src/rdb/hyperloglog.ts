@@ -27,7 +27,8 @@ const RANK_BITS = 64 - INDEX_BITS
 const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8
 
 /**
- * The largest value in the sparse encoding, as with the default `hll-sparse-max-bytes` of Redis.
+ * The size limit, in bytes, of a HyperLogLog in the sparse encoding. It equals the default
+ * `hll-sparse-max-bytes` of Redis.
  */
 const MAX_SPARSE_BYTES = 3000
 const MAX_SPARSE_VALUE = 32
@@ -53,7 +54,10 @@ export class HyperLogLog {
    */
   readonly #dense = Buffer.alloc(DENSE_BYTES + 1)
   #isEmpty = true
-  /** False once a dense value was merged. The result then stays dense, as in Redis. */
+  /**
+   * Whether the result may use the sparse encoding. False once a value in the dense encoding was
+   * merged in, as in Redis.
+   */
   #maySparse = true
 
   /** Adds all elements of a value that `isHyperLogLog` accepts. Throws `MalformedError`. */
@@ -110,8 +114,8 @@ export class HyperLogLog {
   }
 
   /**
-   * Takes the maximum of each register and that of a dense value. Every three bytes hold four
-   * registers.
+   * Merges a HyperLogLog in the dense encoding: each register becomes the maximum of its own value
+   * and the other's. Every three bytes hold four registers.
    */
   #mergeDense(value: Buffer): void {
     const dense = this.#dense

@@ -211,7 +211,10 @@ function* entriesOf(
   }
 }
 
-/** Writes a node with one entry. `id` has 16 bytes. Fields and values alternate. */
+/**
+ * Writes a stream node that contains one entry. `id` has 16 bytes. `fields` has the names and
+ * values, alternating.
+ */
 export function writeStreamNode(writer: ByteWriter, id: Buffer, fields: readonly Buffer[]): void {
   const names = fields.filter((_, i) => i % 2 === 0)
   const values = fields.filter((_, i) => i % 2 === 1)
@@ -240,7 +243,10 @@ export function writeStreamEnd(
   writeLength(writer, stream.groups)
 }
 
-/** Writes a group of version 2, up to the number of its pending entries. */
+/**
+ * Writes the start of a consumer group in stream format version 2, up to and including the number
+ * of its pending entries.
+ */
 export function writeGroupStart(writer: ByteWriter, group: Omit<StreamGroup, 'consumers'>, pending: number): void {
   writeRdbString(writer, group.name)
   writeId(writer, group.lastId)
@@ -253,7 +259,10 @@ export function writePendingEntry(writer: ByteWriter, { id, deliveredMs, deliver
   writeLength(writer, BigInt.asUintN(64, BigInt(deliveries)))
 }
 
-/** Writes a consumer of version 2, up to the number of its pending entries. */
+/**
+ * Writes the start of a consumer in stream format version 2, up to and including the number of its
+ * pending entries.
+ */
 export function writeConsumerStart(writer: ByteWriter, name: Buffer, seenMs: number, pending: number): void {
   writeRdbString(writer, name)
   writeTime(writer, seenMs)
