@@ -13,7 +13,7 @@
  * request has changed nothing.
  *
  * Order: two operations on the same slot are executed in order if the second one is started after
- * the first was answered. If the first is unanswered, the second may be executed before it, unless
+ * the first was answered. If the first is unanswered, the second may overtake the first, unless
  * `keepsOrder` returned true.
  */
 import type { Bytes } from '../lib/bytes.ts'
@@ -71,19 +71,23 @@ export interface AtomicRequest {
   /** Further keys that `run` may use, with the prefix of their database (`model/stored-key.ts`). */
   readonly storedKeys?: readonly Buffer[]
   /**
-   * True if the operations may need more memory than they free. A store that is already over its
-   * memory limit then refuses their writes.
+   * True if the operations may need more memory than they free. If so, and the store is already
+   * over its memory limit, their writes are refused.
    */
   readonly stores: boolean
-  /** When the writes count as acknowledged. */
+  /** Which copies must have the writes before the request is answered. */
   readonly ack: AckMode
   readonly requester: Requester | null
   /**
-   * Backpressure: the request begins only when this room has memory for a result of unknown size.
+   * Backpressure: the request does not begin until it can reserve memory for its response here. The
+   * size of the response is not known in advance.
    */
   readonly room?: ResponseRoom | null
   readonly timing?: Timing
-  /** Identifies the client to observers of changes. Becomes the `origin` of each operation. */
+  /**
+   * Identifies the client, so that it is not notified of its own writes. Becomes the `origin` of
+   * each operation.
+   */
   readonly origin: string
   /**
    * Executes operations synchronously with `execute`, which throws a `CacheError` for an operation
@@ -97,14 +101,15 @@ export interface AtomicRequest {
    */
   readonly run: (execute: Execute) => Promise<void> | void
   /**
-   * Serializes the request. If all keys are in one slot of another member, `run` is not called.
-   * That member's `AtomicHandler` gets these bytes instead, and `onResult` gets its result.
+   * Serializes the request for forwarding. If all keys are in one slot whose primary is another
+   * member, `run` is not called. Instead, that member's `AtomicHandler` executes these bytes, and
+   * `onResult` gets its result.
    */
   readonly encode: () => Buffer
   readonly onResult: (result: Buffer) => void
   /**
-   * Called at the end. Any error but `OUTCOME_UNKNOWN` and `NOT_CONFIRMED` means nothing was
-   * written.
+   * Called when the request has ended. After an error, nothing was written, unless the error is
+   * `OUTCOME_UNKNOWN` or `NOT_CONFIRMED`.
    */
   readonly done: (error: CacheError | null) => void
 }
@@ -113,7 +118,7 @@ export interface SetManyResult {
   readonly set: number
   /**
    * The keys that were not written, or not acknowledged as requested, in the order of the request.
-   * Empty on success. `error` is the first reason.
+   * Empty on success. `error` is the first error that occurred.
    */
   readonly failed: readonly Buffer[]
   /** The keys in `failed` that were written, but not acknowledged in time. */
@@ -178,7 +183,7 @@ export interface DatabaseSize {
 
 /** Services of the cluster that belong to no database. */
 export interface Cluster {
-  /** With `persistSync: always`, waits until the writes on this member are on its disk. */
+  /** With `persistSync: always`, calls `done` once all writes so far are on this member's disk. */
   sync(done: (error: CacheError | null) => void): void
   /**
    * True if this member is the only one. All methods of a `Cache` then call back synchronously,
@@ -189,13 +194,17 @@ export interface Cluster {
   /** The names of the other live members, including those that are stopping. */
   readonly others: readonly string[]
 
-  /** The monotonic time in ms, cached at the start of this event-loop turn. See `confirm`. */
+  /**
+   * The monotonic time in ms, cached at the start of this event-loop turn. Callers note it when
+   * they write, and later pass it to `confirm`.
+   */
   readonly cachedNowMs: number
 
   /**
-   * Delivers a message to the subscribers on all members, at most once, and returns their number.
-   * `PARTLY_PUBLISHED` if a member has neither confirmed the message nor left within
-   * `forwardTimeoutMs`. The text of the error says how many received it.
+   * Delivers a message at most once to the subscribers on all members, and returns the number of
+   * receivers. Fails with `PARTLY_PUBLISHED` if a member has neither confirmed the message nor left
+   * the cluster within `forwardTimeoutMs`. The text of that error says how many subscribers got the
+   * message.
    */
   publish(channel: Buffer, message: Buffer, done: Done<number>): void
 
@@ -207,7 +216,10 @@ export interface Cluster {
    */
   ask<Q, R>(members: readonly string[], call: Call<Q, R>, question: Q, done: Done<readonly R[]>): void
 
-  /** Sets the function that responds to `ask` of other members. It must not throw. */
+  /**
+   * Registers the handler that responds when another member sends this call with `ask`. The handler
+   * must not throw.
+   */
   answer<Q, R>(call: Call<Q, R>, handler: (question: Q, respond: (response: R) => void) => void): void
 
   /** The size of each database. Every key of the cluster counts once. */
@@ -228,7 +240,7 @@ export interface Cluster {
    * listener gets a report or a reset within little more than a second.
    *
    * A report can overtake the outcome of a read that another member executes. So a listener that
-   * keeps values must discard those whose key was reported while they were being read.
+   * caches values must not cache a value if its key was reported while the read was in progress.
    */
   observe(listener: ChangeListener, ready: () => void): () => void
 
@@ -253,14 +265,14 @@ export interface LocalKeys {
   readonly size: number
 
   /**
-   * Whether this member may still write to the slot of the unsharded databases. An atomic request
-   * that pauses checks this each time it continues.
+   * Whether this member may still execute operations as the primary of the database. A script that
+   * pauses checks this after each pause, because a failover may have happened meanwhile.
    */
   readonly isOwned: boolean
 
   /**
-   * Returns `null` if the database is empty. May also return `null` if nearly all keys have
-   * expired.
+   * Returns a random key, or `null` if the database is empty. May also return `null` if nearly all
+   * keys have expired.
    */
   randomKey(): Buffer | null
 
@@ -270,7 +282,10 @@ export interface LocalKeys {
    */
   visit(prefix: Buffer, visit: (entry: Entry) => boolean): void
 
-  /** Deletes all keys on this member at once, and soon on the replicas. Throws `CacheError`. */
+  /**
+   * Deletes all keys, immediately on this member and asynchronously on the replicas. Throws
+   * `CacheError` if writes are refused.
+   */
   flush(): void
 }
 
@@ -288,8 +303,9 @@ export interface Cache {
   readonly limits: Limits
 
   /**
-   * The default of `Operation.maxStaleMs`: how old the data of a replica may be for a read.
-   * Protocol servers apply it, because only they know which reads are part of a read-modify-write.
+   * The default of `Operation.maxStaleMs`: how stale a replica may be to answer a read. The
+   * protocol servers apply this default, because only they know which reads are part of a
+   * read-modify-write and so must go to the primary.
    */
   readonly maxStaleMs: number
   /** The default of `Operation.ack`, if a client specifies no mode. Protocol servers apply it. */
@@ -307,16 +323,17 @@ export interface Cache {
   /** The time that decides whether entries have expired, in ms since 1970. */
   readonly nowMs: number
 
-  /** How many ms the timestamps of versions and removals are ahead of `nowMs`. Usually 0. */
+  /** By how many ms the clock that stamps versions and removals is ahead of `nowMs`. Usually 0. */
   readonly stampLeadMs: number
 
   /** Executes one operation at the primary of its key. If it fails, `done` gets a `CacheError`. */
   execute(operation: Operation, done: Done<Outcome>): void
 
   /**
-   * For pipelining: whether `execute` would now keep this operation behind the caller's unanswered
-   * operations on the same slot. The caller first copies `Operation.batch` from the latest of
-   * those. If the result is false, the caller must wait for their responses.
+   * For pipelining: whether `execute`, if called now, would execute this operation after the
+   * caller's unanswered operations on the same slot. Before asking, the caller copies the `batch`
+   * field of the latest unanswered operation into this one. If the result is false, the caller must
+   * first wait for the outstanding responses.
    */
   keepsOrder(operation: Operation): boolean
 
@@ -333,7 +350,7 @@ export interface Cache {
    * on it. `each` is called in order for every operation that was not skipped, before `done`. After
    * an error, nothing was executed, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`. The strongest
    * requested acknowledgement applies to all. If an operation may return a value, the transaction
-   * first waits until the `room` of that operation has memory for a result of unknown size.
+   * first waits until it can reserve response memory through that operation's `room`.
    *
    * Keys of one slot cost one message to its primary. Keys of several slots are locked first (see
    * `locks/cross-slot.ts`).
@@ -392,8 +409,8 @@ export interface Cache {
   invalidate(group: KeyGroup, done: Done<FlushResult>): void
 
   /**
-   * Counts the keys with a prefix or with tags. Reads every key with the prefix, or for tags all
-   * keys.
+   * Counts the keys with a prefix or with any of some tags. Counting by prefix reads every key with
+   * that prefix. Counting by tags reads all keys.
    */
   count(group: KeyGroup, done: Done<number>): void
 }

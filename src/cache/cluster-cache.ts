@@ -147,7 +147,8 @@ export class ClusterCache {
   #executeConfirmed(operation: Operation, slot: number, done: Done<Outcome>): void {
     operation.batch = EXECUTED
     this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
-      // `NoRoomError` is reported synchronously, so the caller has not reused `operation` yet.
+      // `NoRoomError` (no memory for the response) is reported synchronously. So `operation` can
+      // still be copied for a retry: the caller has not reused it yet.
       if (error instanceof NoRoomError) this.#router.runWithRoom(this.#requestFor(operation, slot, done), error.bytes)
       else if (error === null) done(null, outcome)
       else done(error, null)
@@ -227,8 +228,9 @@ export class ClusterCache {
     if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
     else if (!mayRunHere) this.#transactAcross(list, room, counted, done)
     else {
-      // All slots are here, but a large write must wait for memory. Slot locks are avoided, because
-      // they copy the old values and limit their size.
+      // This member is the primary of all slots, but a large write must first wait for memory. Wait
+      // without locking the slots, because locking would copy the old values and fail if they are
+      // too large.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
       this.#largeWrites.wait(slot, largestBytes, () => {
         if (!areAllHere() || requesterOf(list)?.gone === true) this.#transactAcross(list, room, counted, done)
@@ -237,7 +239,10 @@ export class ClusterCache {
     }
   }
 
-  /** Executes operations on several slots with two-phase locking. The caller has copied `list`. */
+  /**
+   * Executes operations on several slots with two-phase locking. `list` must hold copies of the
+   * operations, because they are used after this call has returned.
+   */
   #transactAcross(list: readonly Operation[], room: ResponseRoom | null, each: OnOutcome, done: Finished): void {
     let outcomes: [number, Outcome][] = []
     let refusal: ReturnType<OperationRunner['refusalOf']> = null
@@ -306,8 +311,8 @@ export class ClusterCache {
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
     const { unit } = this.context.store
     /**
-     * Set if the request has paused, which ends its atomic unit. The memory admission of its first
-     * write then also applies to its later writes.
+     * Set only if the request pauses and continues asynchronously. Carries over the decision of its
+     * first write (memory granted or refused), so that the later writes get the same decision.
      */
     let admission: UnitAdmission | null = null
     const execute = (operation: Operation): Outcome => {
@@ -351,8 +356,9 @@ export class ClusterCache {
   }
 
   /**
-   * Wraps a copy of the operation in a request for the router. The request is in no batch, so later
-   * operations of the caller on this slot must wait for its response.
+   * Wraps a copy of the operation in a request for the router. Only batches keep operations in
+   * order, and this request is in none. So `batch` is set to 0, which makes the caller wait for the
+   * response before it sends more operations on this slot.
    */
   #requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     operation.batch = 0

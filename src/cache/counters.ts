@@ -1,4 +1,7 @@
-/** The counters of the cache. An operation counts at the member that has received it. */
+/**
+ * The counters of the cache. An operation is counted by the member that received it from the
+ * client, even if another member executes it.
+ */
 import { Op, type Outcome } from './operation.ts'
 
 export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'>>
@@ -8,16 +11,22 @@ export class Counters {
   hitsTotal = 0
   setsTotal = 0
   deletesTotal = 0
-  /** Operations other than reads, SETs and DELETEs, including those in transactions. */
+  /**
+   * Counts the operations that are not reads, SETs or DELETEs. Operations within transactions count
+   * too.
+   */
   otherOperationsTotal = 0
   transactionsTotal = 0
   /**
-   * Reads that accept stale data and arrived at a member that is not their primary. The first
-   * counter has those that the local replica answered, the second those that were forwarded.
+   * These two counters count reads that accept stale data and whose key has its primary on another
+   * member. The first counts the reads that this member's replica answered, the second those that
+   * were forwarded.
    */
   replicaReadsServedTotal = 0
   replicaReadsForwardedTotal = 0
-  /** Requests that wait for a primary now. */
+  /**
+   * The number of requests that are currently queued because their slot has no reachable primary.
+   */
   queued = 0
   queuedTotal = 0
   /** Requests that this member has executed for its own clients, as primary or replica. */
@@ -25,7 +34,10 @@ export class Counters {
   /** Requests that were sent to another member, and those of them that went to another zone. */
   forwardedTotal = 0
   crossZoneTotal = 0
-  /** Forwarded requests that this member has refused, because it is not their primary. */
+  /**
+   * Requests from other members that this member has refused, as it is not the primary of their
+   * slot.
+   */
   refusedTotal = 0
   retriedTotal = 0
   timedOutTotal = 0

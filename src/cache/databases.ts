@@ -67,7 +67,10 @@ export class Database implements Cache {
   readonly #commands: ClusterCommands
   readonly #orderedScan: OrderedScan
   readonly #cursorScan: CursorScan
-  /** The databases that `select` has returned, by number. Only these accept the empty key. */
+  /**
+   * The databases that `select` has returned, by number. Unlike the root `Database` object, they
+   * accept the empty string as a key.
+   */
   readonly #selected: Database[]
   readonly #isSelected: boolean
   /** A scratch operation that `setMany` reuses to check each request against the limits. */
@@ -186,7 +189,10 @@ export class Database implements Cache {
     }
   }
 
-  /** Writes `requests` one by one. `set` is the number of earlier keys that are written already. */
+  /**
+   * Writes `requests` one by one. `set` is the number of keys that the same `setMany` call has
+   * already written, and is added to the count in the result.
+   */
   #setEach(requests: readonly SetRequest[], set: number, done: Done<SetManyResult>, timing: Timing | null): void {
     let open = requests.length
     let firstError: CacheError | null = null
@@ -276,7 +282,8 @@ export class Database implements Cache {
     const hasTwoKeys = code === Op.Rename || code === Op.Copy
     const isPlain = this.database === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain) return
-    // Only a database from `select` accepts the empty key. Without a prefix, the cache refuses it.
+    // Only a database that was returned by `select` accepts the empty key. Otherwise the empty key
+    // gets no prefix here, so that it stays empty and the cache refuses it.
     const hasEmptyKey = keyEnd === keyStart || (hasTwoKeys && operation.valueEnd === operation.valueStart)
     if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.database)
   }

@@ -42,7 +42,7 @@ export const Op = codes('Op', {
    * `Flag.KeepOldExpiry`, a new expiry applies only if there is none.
    */
   Increment: 5,
-  /** Like `Increment` for floating-point numbers, with the 80-bit arithmetic of Redis. */
+  /** Like `Increment`, but for floating-point numbers, with the 80-bit arithmetic of Redis. */
   IncrementFloat: 6,
   /** Appends `value`. The result is a string with the same expiry. */
   Append: 7,
@@ -52,23 +52,23 @@ export const Op = codes('Op', {
    */
   SetRange: 8,
   /**
-   * Moves the entry with its expiry to the key in `value`. `Condition.IfAbsent` requires that this
-   * key is free. `KEY_NOT_FOUND` if there is no entry.
+   * Moves the entry with its expiry to the key in `value`. With `Condition.IfAbsent`, the target
+   * key must not exist. Fails with `KEY_NOT_FOUND` if the source key does not exist.
    */
   Rename: 9,
-  /** Like RENAME, but the entry stays, and a missing entry is no error. */
+  /** Like `Rename`, but the source entry is kept, and a missing source is not an error. */
   Copy: 10,
   /**
-   * For transactions: requires that the key is free (`Condition.IfAbsent`) or has not changed
-   * (`Condition.IfUnchanged`). Otherwise the next `skipCount` operations are skipped.
+   * For transactions: checks that the key does not exist (`Condition.IfAbsent`) or has not changed
+   * (`Condition.IfUnchanged`). If the check fails, the next `skipCount` operations are skipped.
    */
   Require: 11,
   /** Returns `Outcome.usage`. Does not count as an access. */
   Describe: 12,
   /**
-   * Reads and changes integers at bit positions of the value. `value` is a list of
-   * `encodeFieldAccesses`, and the entry of the outcome has the results. The new value is a string
-   * with the same expiry.
+   * Reads and changes integers at bit positions of the stored value, like BITFIELD. The operation's
+   * `value` lists the accesses, encoded by `encodeFieldAccesses`. The results are returned in the
+   * entry of the outcome. The new value is a string with the same expiry.
    */
   BitField: 13,
   /**
@@ -125,7 +125,7 @@ export const Condition = codes('Condition', {
   IfVolatile: 6,
   IfLater: 7,
   IfEarlier: 8,
-  /** There is an expiry, and the new one is earlier. */
+  /** The key has an expiry, and the new expiry is earlier (XX together with LT). */
   IfVolatileAndEarlier: 9,
   /**
    * For REQUIRE: the key still has the version in `ms`, `counter` and `writer`, which a GET with
@@ -133,11 +133,14 @@ export const Condition = codes('Condition', {
    */
   IfUnchanged: 10,
   /**
-   * For SET and DELETE: the value equals the first `comparedBytes` of `value`. SET stores the other
-   * bytes.
+   * For SET and DELETE: the stored value equals the first `comparedBytes` bytes of the operation's
+   * `value`. SET stores the remaining bytes of `value` as the new value.
    */
   IfEqual: 11,
-  /** A SET or LEASE needs the token of the key's valid lease in `ms`, `counter` and `writer`. */
+  /**
+   * For SET and LEASE: the operation's version fields (`ms`, `counter`, `writer`) hold the token of
+   * the key's valid lease.
+   */
   IfLease: 12,
 })
 export type Condition = CodeOf<typeof Condition>
@@ -158,10 +161,14 @@ export const Flag = flags('Flag', {
    */
   Watch: 8,
   /**
-   * Also returns collections, in their stored encoding. Without this flag, they are `WRONG_TYPE`.
+   * Makes a read also return collections, in their stored encoding. Without this flag, reading a
+   * collection fails with `WRONG_TYPE`.
    */
   AnyType: 64,
-  /** Makes RENAME act as MOVE of Redis: a missing source is no error, but an equal target is. */
+  /**
+   * Makes RENAME act like MOVE of Redis: a missing source key is not an error, but a target that
+   * equals the source is an error.
+   */
   MayBeMissing: 32,
   /** An INCREMENT sets its expiry only if the entry has none. */
   KeepOldExpiry: 128,
@@ -188,7 +195,8 @@ export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>(
 ])
 
 /**
- * A value of `Operation.batch`: the operation was executed here, and awaits a replica or the disk.
+ * The value of `Operation.batch` for an operation that this member has already executed, and whose
+ * response only waits for a replica or the disk.
  */
 export const EXECUTED = -1
 
@@ -196,12 +204,15 @@ export const EXECUTED = -1
 export const MAX_STALE_MS = 86_400_000
 
 /**
- * A flush also deletes entries that are written up to this long after it began, which covers the
- * time it needs to reach all members. Versions may then be ahead of the clock by this much.
+ * The safety margin of a flush, in ms. A flush takes time to reach all members, so it also deletes
+ * entries that are written up to this long after it began. A member that has applied the flush
+ * gives new writes a higher version, which may then be ahead of the clock by this much.
  */
 export const FLUSH_MARGIN_MS = 200
 
-/** The keys with a prefix of 1 to 254 bytes, or those with any of 1 to 64 tags. */
+/**
+ * Selects keys either by a prefix of 1 to 254 bytes, or by 1 to 64 tags, of which a key needs one.
+ */
 export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
 
 /** The client that sent an operation. */
@@ -209,7 +220,8 @@ export interface Requester {
   /** The client has closed its connection, or its deadline has passed. */
   readonly gone: boolean
   /**
-   * True if the client calls `Cluster.sync` later, so its single writes need not wait for the disk.
+   * True if the client calls `Cluster.sync` after its last write, so that the individual writes
+   * need not wait for the disk.
    */
   readonly syncsLater?: boolean
 }
@@ -233,7 +245,9 @@ export class Operation extends Item {
   offset = 0
   /** How many following operations of the transaction are skipped if this `Op.Require` fails. */
   skipCount = 0
-  /** How many leading bytes of `value` are the value that `Condition.IfEqual` expects. */
+  /**
+   * For `Condition.IfEqual`: `value` begins with the expected old value, which has this many bytes.
+   */
   comparedBytes = 0
   /** `Op.Lease` also grants a lease for an existing entry if it expires within this time. */
   refreshMs = 0
@@ -249,14 +263,18 @@ export class Operation extends Item {
    */
   batch = 0
   /**
-   * For a write that is resent after its response was lost: when it was first sent, in ms since
-   * 1970. If that first attempt was executed, its version is later than this time. Otherwise 0.
+   * Normally 0. For a write that is resent because its response was lost: the time of the first
+   * attempt, in ms since 1970. If the first attempt was executed, it created a version later than
+   * this time.
    */
   firstSentMs = 0
   requester: Requester | null = null
   /** Reserves response memory for a result that is larger than `maxResultBytes`. */
   room: ResponseRoom | null = null
-  /** A larger result fails with `RESPONSE_TOO_LARGE`, unless `room` can reserve memory for it. */
+  /**
+   * The size limit for the result. A larger result fails with `RESPONSE_TOO_LARGE`, unless `room`
+   * can reserve memory for it.
+   */
   maxResultBytes = NO_LIMIT
   /** Measures the phases of the client's request, for the slow log and traces. */
   timing: Timing | null = null
@@ -270,7 +288,10 @@ export class Operation extends Item {
   /** The database of the target key of a RENAME or COPY. `null`: the database of the source. */
   targetDatabase: number | null = null
 
-  /** Whether `batch` names a batch that takes this operation, or the one before it, to a member. */
+  /**
+   * Whether `batch` holds the number of a batch that forwards operations to another member. That
+   * batch contains either this operation or the caller's previous operation on the same slot.
+   */
   get isBatched(): boolean {
     return this.batch > 0
   }
@@ -286,8 +307,8 @@ export class Operation extends Item {
   }
 
   /**
-   * Makes any result above `SMALL_RESULT_BYTES` depend on memory from `room`, unless that is
-   * `null`.
+   * Enables backpressure for the response: a result above `SMALL_RESULT_BYTES` must then reserve
+   * memory through `room`. If `room` is `null`, the size limit for the result is left unchanged.
    */
   setRoom(room: ResponseRoom | null): void {
     this.room = room
@@ -295,15 +316,16 @@ export class Operation extends Item {
   }
 
   /**
-   * Whether memory was reserved for a large result, so that `maxResultBytes` is a specific limit.
+   * Whether response memory was reserved for a large result. `maxResultBytes` then holds the limit
+   * that `madeRoom` has set.
    */
   get hasRoom(): boolean {
     return this.maxResultBytes > SMALL_RESULT_BYTES && this.maxResultBytes < NO_LIMIT
   }
 
   /**
-   * Records that memory was reserved for a result of `bytes`. The limit is twice that, because the
-   * value may grow before the next attempt.
+   * Records that response memory was reserved for a result of `bytes`. Allows a result of twice
+   * that size, because the value may grow before the operation is retried.
    */
   madeRoom(bytes: number): void {
     this.maxResultBytes = Math.min(NO_LIMIT - 1, Math.max(SMALL_RESULT_BYTES, 2 * bytes))
@@ -337,7 +359,7 @@ export class Operation extends Item {
     return this.setKey(NO_BYTES).setValue(NO_BYTES).setVersion(0, 0, '')
   }
 
-  /** The slot of the key. `database` is that of the cache that executes the operation. */
+  /** Returns the slot of the key. `database` is the database in which the operation is executed. */
   slotIn(database: number): number {
     const { key, keyStart, keyEnd } = this
     return this.isStored ? slotOf(key, keyStart, keyEnd) : slotIn(database, key, keyStart, keyEnd)
@@ -399,7 +421,8 @@ export interface Usage {
   /** Time since the last access. */
   readonly idleMs: number
   /**
-   * How often the entry was accessed again, 0 to 3. `null` if the eviction policy does not count.
+   * How often the entry was accessed after its insertion, from 0 to 3. `null` if the eviction
+   * policy does not count accesses.
    */
   readonly frequency: number | null
 }
@@ -420,8 +443,8 @@ export interface Outcome {
   /** The requested entry, or `null`. Valid until the callback returns. */
   readonly entry: Entry | null
   /**
-   * Size of the value after the operation in bytes. 0 without one. After `RESPONSE_TOO_LARGE`, the
-   * size of the result.
+   * The size of the key's value after the operation in bytes, or 0 if the key has no value. After
+   * the error `RESPONSE_TOO_LARGE`, this field holds the size of the refused result instead.
    */
   readonly length: number
   /** The numeric result of a collection command, such as the length that LLEN returns. */
@@ -437,8 +460,9 @@ export interface Outcome {
   /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */
   readonly nowMs?: number
   /**
-   * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
-   * A GET sets it only with the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
+   * The version of the key after the operation, even if the key was deleted. `ms` is 0 if the
+   * version is unknown. A GET that misses sets the version only if it has `Flag.NoValue` or
+   * `Flag.NoTouch`.
    */
   readonly ms: number
   readonly counter: number
@@ -499,9 +523,9 @@ export class OperationBatch extends RequestBatch {
   readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
   /** Plain reads also return collections, as with `Flag.AnyType`. */
   anyType = false
-  /** The requests are plain writes, and one atomic unit: all are executed, or none. */
+  /** If true, all requests are plain SETs and form one atomic unit: all are executed, or none. */
   isUnit = false
-  /** `Operation.maxStaleMs` of all reads. */
+  /** How stale a replica may be to answer the reads of this batch, in ms. */
   maxStaleMs = 0
 }
 
@@ -559,7 +583,8 @@ const ROWS = tableOf(Op, {
   BitField: row('bit-field', { needsString: true, stores: true, returnsValue: true }),
   ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsValue: true }),
   WriteCollection: row('write-collection', { stores: true, returnsValue: true }),
-  // A lease request can be resent. If the lost attempt got the lease, that lease just expires.
+  // A lease request is safe to resend. If the first attempt was granted the lease and its response
+  // was lost, nobody uses that lease, and it simply expires.
   Lease: row('lease', { repeatable: true, returnsValue: true }),
 })
 
@@ -585,7 +610,10 @@ export function returnsValue({ code, flags }: Operation): boolean {
   return (flags & Flag.WantOld) !== 0 || (ROWS[code]?.returnsValue === true && (flags & Flag.NoValue) === 0)
 }
 
-/** Returns the client of a transaction. Leading `Op.Require` operations have no requester. */
+/**
+ * Returns the client that sent a transaction. The whole list is searched, because the `Op.Require`
+ * operations at its start have no requester.
+ */
 export function requesterOf(operations: readonly Operation[]): Requester | null {
   return operations.find(({ requester }) => requester !== null)?.requester ?? null
 }

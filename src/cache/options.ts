@@ -17,28 +17,35 @@ export const MAX_QUEUED_BYTES = 64 * 1024 * 1024
  */
 export const QUEUE_RETRY_MS = 20
 /**
- * The fraction of a request's remaining time that it may wait for an acknowledgement. Higher: the
- * client may time out before it receives the error.
+ * The fraction of a request's remaining time that the primary may spend waiting for replicas to
+ * acknowledge the write. Higher: the client may time out before it is told that the write was not
+ * confirmed.
  */
 export const CONFIRM_SHARE = 0.8
 
 /**
- * Limit for the large requests in flight to one member. Further ones wait. Higher: more memory at
- * both members. Lower: fewer large writes per second over long distances.
+ * Limit for the total size of the large requests in flight to one member. Further large requests
+ * wait. Higher: more memory at both members. Lower: fewer large writes per second over links with
+ * high latency.
  */
 export const SEND_WINDOW_BYTES = 2 * 1024 * 1024
 /**
- * Limit for the large results of transactions and scripts in flight to one member. The last result
- * may exceed it. Higher: more memory at both members. Lower: more requests are sent twice.
+ * Limit for the total size of the large transaction and script results that are in flight to one
+ * member. The last result may exceed the limit. Higher: more memory at both members. Lower: more
+ * requests are refused and must be sent again.
  */
 export const RESPONSE_WINDOW_BYTES = 4 * 1024 * 1024
 
 // Batches of forwarded operations.
 
-/** A larger operation is sent alone, not in a batch. Higher: it delays the others in its batch. */
+/**
+ * An operation above this size is forwarded alone, not in a batch. Higher: large operations delay
+ * the other operations in their batch.
+ */
 export const MAX_BATCHED_BYTES = 16 * 1024
 /**
- * A batch of this size is sent before the end of the turn. Higher: fewer messages, longer waits.
+ * A batch that reaches this size is sent without waiting for the end of the event-loop turn.
+ * Higher: fewer messages, longer waits.
  */
 export const FULL_BATCH_BYTES = 256 * 1024
 /**
@@ -52,8 +59,9 @@ export const MAX_COLLECT_MS = 0.5
  */
 export const MAX_HELD_MS = 20
 /**
- * Once the response to a batch has this size, its remaining operations that return a value are
- * refused. Lower: more operations are sent again alone.
+ * Once the response to a batch has this size, the receiver executes no more operations of that
+ * batch that return a value. The sender repeats them one by one. Lower: more operations are sent
+ * twice.
  */
 export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 
@@ -72,7 +80,8 @@ export const COPY_TIMEOUT_SHARE = 0.1
  */
 export const AVOID_COPY_MS = 200
 /**
- * A read that accepts less staleness skips the replicas of other members, which would often refuse.
+ * A read whose `maxStaleMs` is below this value is never sent to a replica on another member,
+ * because that replica would often be too stale and refuse the read.
  */
 export const MIN_NEARBY_STALE_MS = 300
 
@@ -84,8 +93,9 @@ export const MIN_NEARBY_STALE_MS = 300
  */
 export const LOCK_MS = 1000
 /**
- * Limits for how long a lock request waits, and for the number of waiting requests. Higher: after a
- * crash of the member that sent them, their slots are locked for longer.
+ * Limits for how long a request for slot locks may wait, and for the number of such waiting
+ * requests. Higher: if a member crashes, more of its requests are still granted afterwards, and
+ * each keeps its slots locked until the lock expires.
  */
 export const MAX_LOCK_WAIT_MS = 2000
 export const MAX_WAITING_LOCKS = 1000
@@ -106,8 +116,9 @@ export const MAX_WRITTEN_BYTES = 60 * 1024 * 1024
 export const MAX_COPIED_COLLECTION_BYTES = 4096
 /**
  * One round of a transaction predicts the results of up to `MIN_PREDICTIONS` commands on a remote
- * collection, plus `PREDICTION_GROWTH` times the most results that any round has gained. Higher:
- * fewer rounds, and more speculative execution is wasted.
+ * collection, plus `PREDICTION_GROWTH` times the largest number of commands by which one round has
+ * got further than the round before. Higher: fewer rounds, and more speculative execution is
+ * wasted.
  */
 export const MIN_PREDICTIONS = 64
 export const PREDICTION_GROWTH = 3
@@ -131,8 +142,9 @@ export const ASK_MS = 1000
  */
 export const PUBLISH_RETRY_MS = 50
 /**
- * The pause before a failed fan-out is repeated, and before a failed plan is computed again
- * although no route has changed. Lower: more CPU time while a slot has no primary.
+ * The pause before a failed fan-out (a query to all primaries) is repeated, and the pause before
+ * the list of these primaries is computed again if it was incomplete and no route has changed.
+ * Lower: more CPU time while a slot has no primary.
  */
 export const FAN_OUT_RETRY_MS = 10
 export const REPLAN_MS = 50
@@ -143,12 +155,13 @@ export const REPLAN_MS = 50
 export const MEMBER_STATS_MS = 1000
 export const DECOMMISSION_MS = 2000
 /**
- * Maximum age of a snapshot of the cluster while routes change constantly. Higher: more clients are
- * redirected. Lower: more CPU time.
+ * Maximum age of the cached snapshot of the cluster topology while routes change constantly.
+ * Higher: more clients get outdated routes and are redirected. Lower: more CPU time.
  */
 export const MAX_SNAPSHOT_AGE_MS = 100
 
-// Scans and counts. Higher: fewer messages and turns, and longer waits of other requests.
+// Limits for scans and for counting keys. Higher values need fewer messages and event-loop turns,
+// but make other requests wait longer.
 
 /** Number of keys that are counted in one turn of the event loop. */
 export const COUNT_STEPS = 5000
@@ -158,27 +171,34 @@ export const SEARCH_STEPS = 2000
 export const MAX_PART_ENTRIES = 512
 export const MAX_PART_BYTES = 256 * 1024
 /**
- * A page of a cursor scan ends after this many examined entries, even with few keys, or at this
- * size. Tombstones and expired entries cost as much as others.
+ * A page of a cursor scan ends after `MAX_LOOKED_AT` examined entries, even if few of them were
+ * returned, or once it has `MAX_PAGE_BYTES`. Tombstones and expired entries count as examined,
+ * because they take as long as live entries.
  */
 export const MAX_LOOKED_AT = 10_000
 export const MAX_PAGE_BYTES = 1024 * 1024
 /**
- * A cursor scan splits a slot over several pages if it has more entries than this and than COUNT.
+ * A cursor scan splits a slot over several pages if the slot has more entries than both this limit
+ * and the COUNT argument of SCAN.
  */
 export const WHOLE_SLOT_ENTRIES = 1000
 /**
- * Limits for scan buffers: the approximate number of keys in one, its size, and the number of
- * buffers. Higher: a large slot is examined less often, with more memory.
+ * Limits for the buffers that hold the next keys of a scan through a large slot: the approximate
+ * number of keys per buffer, the bytes per buffer, and the number of buffers. Higher: a large slot
+ * is read through less often, with more memory.
  */
 export const BUFFERED_KEYS = 65_536
 export const BUFFERED_BYTES = 4 * 1024 * 1024
 export const BUFFERED_SLOTS = 4
 
 /**
- * How long a request still waits after its client has closed the connection. A client can
- * half-close and still read the response. Higher: an abandoned write may replace a later one.
+ * How long a queued request may still be executed although its client has closed the connection.
+ * The grace period exists because a client can half-close and still read the response. Higher: an
+ * abandoned write may overwrite a later write.
  */
 export const HALF_CLOSE_MS = 200
-/** After this time, a member that still builds its search index says so, and is asked again. */
+/**
+ * The longest that a member delays its response to a scan while it builds its search index. The
+ * member then responds that it is not ready, and the caller asks again.
+ */
 export const INDEX_WAIT_MS = 200

@@ -26,13 +26,16 @@ export interface SlotOwnership {
   /** While true, this member must not execute any request. */
   readonly fenced: boolean
   /**
-   * True just after the process was suspended. Requests that are read now may be arbitrarily old.
-   * This member is also fenced.
+   * True just after the process was suspended, when requests may have waited in the sockets for any
+   * length of time. `fenced` is then true as well.
    */
   readonly wasPaused: boolean
-  /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
+  /**
+   * True if writes are rejected because the option `partition` is `refuse` and no majority of the
+   * cluster confirms this member.
+   */
   readonly refusesWrites: boolean
-  /** Whether this member knows the time of its cluster and an owner of each slot. */
+  /** Whether this member has learned the cluster's time and knows an owner for every slot. */
   readonly hasJoined: boolean
   /**
    * Whether this member is primary of a slot for which it has no valid majority lease. `executes`
@@ -46,7 +49,8 @@ export interface SlotOwnership {
    */
   staleMs(slot: number): number
   /**
-   * Asks the primary to confirm that this member's replica of the slot is current, if it has one.
+   * Asks the slot's primary to confirm that this member's replica is up to date. Does nothing if
+   * this member has no replica of the slot.
    */
   refreshCopy(slot: number): void
   /** The names of all other live members. */
@@ -54,24 +58,27 @@ export interface SlotOwnership {
   /** The names of members that may be running but cannot be reached. */
   unreachableMembers(): readonly string[]
   /**
-   * Locked slots execute no requests and are not transferred. Requests for them wait (see
-   * `locks/slot-locks.ts`).
+   * Locks slots for a transaction (see `locks/slot-locks.ts`). Requests for a locked slot wait, and
+   * the slot is not transferred to another member.
    */
   lockSlots(slots: Iterable<number>): void
   unlockSlots(slots: Iterable<number>): void
   readonly hasLockedSlots: boolean
   /** Whether a replica that still acknowledges writes has a large backlog. O(members). */
   readonly hasCongestedReplica: boolean
-  /** Whether a replica is over its memory limit, which atomic units may cause. O(members). */
+  /**
+   * Whether a replica is over its memory limit. That can happen because a transaction or script
+   * that has begun to write is never refused memory. O(members).
+   */
   readonly hasReplicaOverLimit: boolean
   /**
-   * False if the slot has replicas, and one of its copies has no memory for `bytes` more (default
-   * 0).
+   * Whether every copy of the slot has memory for `bytes` more (default 0). Always true for a slot
+   * without replicas.
    */
   copiesHaveRoom(slot: number, bytes?: number): boolean
   /**
-   * Evicts for up to `steps` steps so that the slot's replicas can take `bytes`. True once they
-   * can.
+   * Evicts entries, for at most `steps` eviction steps, until the slot's replicas have memory for
+   * `bytes` more. Returns true once they have.
    */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
   /**
@@ -92,8 +99,9 @@ export interface SlotOwnership {
    */
   logWrite(key: Buffer, start: number, end: number, slot: number): void
   /**
-   * Calls `write`, and treats its writes as unacknowledged: they count as failed if this primary is
-   * deposed. Returns a function that marks them as acknowledged.
+   * Calls `write`, and marks the writes that it makes as not yet acknowledged to the client. If
+   * this member loses its primary role, such writes count as failed. Returns a function that marks
+   * them as acknowledged.
    */
   unacknowledged(write: () => void): () => void
   /** Applies an invalidation rule here, and later on the other members. */
@@ -114,9 +122,10 @@ export interface SlotOwnership {
   writeNoOp(slot: number): void
   /**
    * For WAIT: waits up to `timeoutMs` until `wanted` replicas of each slot have all writes of the
-   * last `ageMs`. Then calls `done` with one span per replica: at least `i + 1` replicas of each
-   * slot have all writes of the last `spansMs[i]` ms. Passes `null` as soon as this member is not
-   * primary of one of the slots.
+   * last `ageMs`. Then calls `done` with one duration per replica, which says how far back that
+   * replica has all writes: at least `i + 1` replicas of each slot have all writes of the last
+   * `spansMs[i]` ms. `done` gets `null` as soon as this member is no longer the primary of all
+   * these slots.
    */
   replicaSpans(
     slots: readonly number[],
@@ -156,10 +165,11 @@ export interface CacheCalls {
     done: (failure: string | null, body: Buffer | null) => void,
     now?: boolean,
   ): void
-  /** Whether a call to this member could be sent now. */
+  /** Whether a call to the member `name` could be sent now. */
   reaches(name: string): boolean
   /**
-   * Registers the handler for one kind of call from other members. `respond` copies its argument.
+   * Registers the handler for one kind of call from other members. `respond` copies the response,
+   * so the handler may reuse its buffer.
    */
   handle(
     kind: CallKind,

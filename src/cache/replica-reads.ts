@@ -1,8 +1,8 @@
 /**
  * Replica reads: which copy may answer a read that accepts old data.
  *
- * The copy on this member answers if it is not older than the limit of the read. Otherwise a copy
- * in this member's zone is asked, if the primary is in another zone. The primary answers the rest.
+ * The copy on this member answers if it is not staler than the read allows. Otherwise a copy in
+ * this member's zone is asked, if the primary is in another zone. The primary answers the rest.
  *
  * Clients read their own writes, because a copy must also be younger than the last write to its
  * slot that went through this member. A write is executed before its response arrives, and a copy
@@ -30,11 +30,15 @@ export class ReplicaReads {
   /** By slot: when another member last responded to a forwarded write, by `Clock.now`. */
   readonly #writtenMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   /**
-   * When a change of this member's primary slots was last noticed, and their version at that time.
+   * When a change in the set of this member's primary slots was last noticed, by `Clock.now`, and
+   * the version of that set after the change.
    */
   #movedMs = Number.NEGATIVE_INFINITY
   #primaryVersion = 0
-  /** By member: until when it gets no replica reads, by `Clock.now`. */
+  /**
+   * For each member that has failed to answer a replica read: until when no further replica reads
+   * are sent to it, by `Clock.now`.
+   */
   readonly #avoidedUntilMs = new Map<string, number>()
 
   constructor(
@@ -47,12 +51,19 @@ export class ReplicaReads {
     this.#counters = counters
   }
 
-  /** Call this when another member has responded to a write, before the client learns of it. */
+  /**
+   * Records a forwarded write to the slot, so that later reads avoid replicas that lack it. Must be
+   * called when the primary has responded, before the client gets the response.
+   */
   written(slot: number, nowMs: number = this.#context.clock.now()): void {
     this.#writtenMs[slot] = nowMs
   }
 
-  /** Whether the copy here may answer a client of this member. */
+  /**
+   * Whether this member's replica may answer a read of one of this member's clients. The replica
+   * must be within `maxStaleMs`, and must include the last write that this member forwarded to the
+   * slot.
+   */
   mayReadHere(slot: number, maxStaleMs: number): boolean {
     return this.hasCopyWithin(slot, this.#limitMs(maxStaleMs, this.#writtenMs[slot] as number))
   }
@@ -61,16 +72,17 @@ export class ReplicaReads {
   hasCopyWithin(slot: number, limitMs: number): boolean {
     const { ownership } = this.#context
     const staleMs = ownership.staleMs(slot)
-    // An idle stream has few heartbeats, so its replicas look stale. Ask for a confirmation in
-    // time.
+    // Without writes, the primary sends few heartbeats, so an up-to-date replica looks stale. Ask
+    // the primary for a confirmation before the staleness reaches the limit.
     if (staleMs > limitMs / 2) ownership.refreshCopy(slot)
     return staleMs <= limitMs
   }
 
   /**
-   * The staleness in whole ms that a replica on another member may have for this read, so that the
-   * client sees its own writes. Writes that this member executed as primary are not recorded. The
-   * last change of its primary slots is an upper bound for their time.
+   * Returns how stale, in whole ms, a replica on another member may be for this read, so that the
+   * client still sees its own writes. Only the times of forwarded writes are recorded. If this
+   * member was the slot's primary earlier, its writes precede the last change of its primary slots,
+   * so the time of that change is used as well.
    */
   limitElsewhereMs({ maxStaleMs }: Operation, slot: number): number {
     const { clock, ownership } = this.#context
@@ -90,8 +102,9 @@ export class ReplicaReads {
     const { calls, clock, ownership } = this.#context
     const { neighbours, distant } = this.#clusterInfo.zones()
     if (neighbours.length === 0 || (primary !== null && !distant.has(primary))) return null
-    // This member is the primary, but must wait. A replica may lack its writes, whose times are not
-    // recorded.
+    // This member is the primary but cannot execute the read right now. Do not ask a replica: it
+    // may lack recent writes, and the times of local writes are not recorded, so that cannot be
+    // checked.
     if (ownership.isPrimary(slot)) return null
     if (this.limitElsewhereMs(operation, slot) < MIN_NEARBY_STALE_MS) return null
     for (let i = 0; i < neighbours.length; i++) {
@@ -103,13 +116,14 @@ export class ReplicaReads {
   }
 
   /**
-   * Sends no replica reads to this member for `AVOID_COPY_MS`, because it has failed to answer one.
+   * Stops sending replica reads to the member `name` for `AVOID_COPY_MS`, because that member has
+   * failed to answer such a read.
    */
   avoid(name: string): void {
     this.#avoidedUntilMs.set(name, this.#context.clock.cachedNow() + AVOID_COPY_MS)
   }
 
-  /** Counts requests that were sent to the member. */
+  /** Adds `count` requests that were forwarded to the member `name` to the statistics. */
   countForwarded(name: string, count: number): void {
     this.#counters.forwardedTotal += count
     if (this.#clusterInfo.zones().distant.has(name)) this.#counters.crossZoneTotal += count

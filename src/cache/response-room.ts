@@ -7,17 +7,21 @@
  *   no room, the operation fails with `NoRoomError`, waits, and is executed again.
  * - The size of a transaction's or a script's results is unknown. It waits before it begins.
  *
- * `protocols/connections/room-queue.ts` decides who gets room.
+ * `protocols/connections/room-queue.ts` decides which request gets its memory next.
  */
 import type { Clock } from '../lib/clock.ts'
 import { CacheError, ERRORS } from '../model/errors.ts'
 import { HALF_CLOSE_MS } from './options.ts'
 
-/** A result up to this size needs no reserved memory, so it never waits. All members must agree. */
+/**
+ * A result up to this size needs no reserved response memory, so its request never waits for any.
+ * All members must use the same value.
+ */
 export const SMALL_RESULT_BYTES = 64 * 1024
 
 /**
- * Limit for the results of one transaction or script: the size of a message, less its other fields.
+ * Limit for the total size of the results of one transaction or script. They must fit into one
+ * message between members, along with that message's other fields.
  */
 export const MAX_UNIT_RESULT_BYTES = 63 * 1024 * 1024
 
@@ -39,11 +43,13 @@ export interface ResponseRoom {
    */
   wait(bytes: number, done: (error: CacheError | null) => void): void
   /**
-   * Raises the reservation to `bytes`, without waiting, for results that the request already holds.
+   * Raises the reservation to `bytes` without waiting. Used for results that the request has
+   * already collected, whose memory is in use anyway.
    */
   collected(bytes: number): void
   /**
-   * Releases the reservation except for `keptBytes`. A written response counts as client output.
+   * Releases the reserved memory, except for `keptBytes`. A response that has been written to the
+   * connection needs no reservation, because it is accounted as the client's output.
    */
   release(keptBytes?: number): void
 }

@@ -21,13 +21,17 @@ import type { SlotOwnership } from './ownership.ts'
 
 type Entries = Pick<Store, 'peek' | 'rules'>
 
-/** Limit for a lease and for a wait. A lease must not outlive a rule that invalidates its key. */
+/**
+ * Limit for the duration of a lease, and for how long a client waits for another client's lease. A
+ * lease must expire before a rule that invalidates its key is dropped, or the lease would become
+ * valid again.
+ */
 export const MAX_LEASE_MS = 300_000
 /** Limit for `Operation.refreshMs`: 30 days. */
 export const MAX_REFRESH_MS = 2_592_000_000
 /** How long a new lease waits for a replica. Short, because the lease expires meanwhile. */
 export const LEASE_CONFIRM_MS = 500
-/** An expiry that has passed on all clocks. */
+/** An expiry time so far in the past that it has passed on every member's clock. */
 const LONG_AGO_MS = 1
 
 /** Whether the entry expires within `refreshMs`. */
@@ -35,7 +39,9 @@ export function needsRefresh({ expiresAtMs }: Entry, refreshMs: number, nowMs: n
   return expiresAtMs !== NEVER && expiresAtMs - nowMs < refreshMs
 }
 
-/** Makes an `Op.Lease` ask for a lease of `leaseMs`, which a replica should acknowledge. */
+/**
+ * Sets up an `Op.Lease` to request a lease that lasts `leaseMs` and is acknowledged by a replica.
+ */
 export function askForLease(
   operation: Operation,
   { leaseMs, refreshMs }: { readonly leaseMs: number; readonly refreshMs: number },
@@ -53,8 +59,9 @@ export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operat
 }
 
 /**
- * Reads and writes leases in the store. Each `key` is the stored key whose value the lease is for,
- * and `current` is the version of that key's entry, if it has one.
+ * Reads and writes stampede leases in the store. In all methods, `key` is the stored key whose
+ * value is to be computed, and `current` is the version of that key's entry, or `null` if it has
+ * none.
  */
 export class LeaseEntries {
   readonly #store: Entries
@@ -73,8 +80,8 @@ export class LeaseEntries {
   tokenOf(key: Buffer, current: Version | null): Version | null {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
-    // A lease is invalid if its key was written or invalidated later. An invalidation does not
-    // remove leases, so that is checked here.
+    // A lease is invalid if its key was written or invalidated after the lease was granted. An
+    // invalidation leaves the lease entry in the store, so the rules are checked here.
     if (current !== null && compareVersions(current, lease) > 0) return null
     return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
   }

@@ -32,13 +32,16 @@ export interface BatchResponses {
   /** A GET has found nothing. */
   nil(): void
   /**
-   * A SET has written `written`, which is valid during the call. `existed`: the key had a value
-   * before.
+   * Called after a SET. `written` is the new entry, valid only during the call. `existed` tells
+   * whether the key had a value before.
    */
   ok(written: Entry, existed: boolean): void
 }
 
-/** A value of this size ends the batch, so that the caller can check its time slice and output. */
+/**
+ * A batch stops after reading or writing a value of at least this size, so that the caller can
+ * check whether its time slice is used up or its output buffer is full.
+ */
 const LONG_BYTES = 4096
 
 export class BatchRunner {
@@ -73,14 +76,15 @@ export class BatchRunner {
   }
 
   /**
-   * Returns the number of executed requests. `each` gets all results but those of plain GET and
-   * SET.
+   * Executes the requests of a batch in order, and returns how many were executed. The results of
+   * plain GETs and SETs go to `responses`, and all other results to `each`.
    */
   execute(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = batch
     const ownership = this.#context.ownership
     if (ownership.fenced || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots) return 0
-    // If another member serves the first key, it usually serves the others too.
+    // Give up early if this member cannot serve the first key. It then usually cannot serve the
+    // other keys either.
     if (count === 0) return 0
     const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)
     if (!ownership.isPrimary(firstSlot) && !this.#mayReadCopy(batch, 0, firstSlot)) return 0
@@ -129,7 +133,7 @@ export class BatchRunner {
 
   /**
    * Writes all keys of a batch as one atomic unit. Returns false, without any change, if one of the
-   * writes needs the normal path.
+   * writes is not eligible for this fast path.
    */
   #setAll(batch: OperationBatch, nowMs: number): boolean {
     const { ownership, store } = this.#context
@@ -161,7 +165,8 @@ export class BatchRunner {
 
   /**
    * Executes the plain SET at index `i`. Returns false, without any change, if memory is lacking or
-   * must be freed first, or if the slot may have leases, which a write has to end.
+   * must be freed first. Also returns false if the slot may have stampede leases, because a write
+   * must end the lease of its key, and this fast path does not.
    */
   #set(batch: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = batch

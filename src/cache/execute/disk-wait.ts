@@ -20,15 +20,16 @@ export class DiskWait {
   }
 
   /**
-   * The number of changes in the disk log. Comparing two readings tells whether code has written.
+   * The number of changes in the disk log so far. Callers read it before and after running a
+   * request to find out whether the request has written anything.
    */
   get changes(): number {
     return this.#store.log?.changes ?? 0
   }
 
   /**
-   * Whether the response to this operation must wait for the disk. A lease never waits: it is part
-   * of a read, and a restart may lose it.
+   * Whether the response to this operation must wait for the disk. A request for a stampede lease
+   * never waits, because it is part of a read, and losing the lease in a restart is acceptable.
    */
   delays(operation: Operation): boolean {
     if (!this.isOn) return false
@@ -37,12 +38,13 @@ export class DiskWait {
   }
 
   /**
-   * Starts a wait of at most `timeoutMs` until all changes so far are on disk. Returns a callback
-   * for the result of the request. `done` is called when the wait has ended and that callback was
-   * called.
+   * Starts waiting, for at most `timeoutMs`, until all changes so far are on disk. Returns a
+   * callback, which the caller calls with the result of its request. `done` is called once both
+   * have happened, with the first error of the two.
    */
   join(timeoutMs: number, done: Finished): Finished {
-    // Within a script (an open atomic unit), a flush does not wait. The script waits at its end.
+    // A FLUSHDB within a script (an open atomic unit) does not wait for the disk, because the
+    // script as a whole waits for the disk at its end.
     if (!this.isOn || this.#store.unit.isOpen) return done
     let first: CacheError | null | undefined
     const finished: Finished = (error) => {

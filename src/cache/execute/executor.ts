@@ -30,8 +30,9 @@ export class Executor {
   }
 
   /**
-   * Executes one operation. Calls `done` immediately, or after the acknowledgement, at the latest
-   * after `confirmMs`. Returns the size in bytes of the result that a write keeps during that wait.
+   * Executes one operation. Calls `done` immediately, or once replicas or the disk have confirmed
+   * the write, at the latest after `confirmMs`. Returns the size in bytes of the result that is
+   * held in memory during that wait.
    */
   run(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const writes = operationRow(operation.code)?.writes === true
@@ -60,9 +61,10 @@ export class Executor {
   }
 
   /**
-   * Executes a lease request. A new lease waits for a replica, so that a failover does not grant a
-   * second one. If no replica acknowledges it, the client still gets the token, because the lease
-   * already keeps all other clients from computing the value. Returns the same size as `run`.
+   * Executes a request for a stampede lease. A new lease is reported only after a replica has it,
+   * so that a new primary does not grant a second lease after a failover. If no replica
+   * acknowledges in time, the client still gets the lease. Otherwise nobody would compute the
+   * value, because the stored lease blocks all other clients.
    */
   #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const outcome = this.#operations.run(operation, slot)
@@ -111,14 +113,17 @@ export class Executor {
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
-  /** The number of changes for the disk so far. Callers pass it to `confirmEarlierWrites` later. */
+  /**
+   * The number of changes in the disk log so far. A caller reads it before a script starts, and
+   * passes it to `confirmEarlierWrites`.
+   */
   get diskChanges(): number {
     return this.#disk.changes
   }
 
   /**
-   * Waits until replicas and the disk have the writes of an atomic request that has paused, as far
-   * as requested. `diskChanges` is the value of that getter when the request began.
+   * Waits until replicas and the disk have the writes of a script that ran with pauses and has now
+   * ended. `diskChanges` is the number of changes in the disk log when the script began.
    */
   confirmEarlierWrites(slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
     const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, done) : done
@@ -165,9 +170,9 @@ export class Executor {
   }
 
   /**
-   * Waits until the replicas have acknowledged all writes so far. A request that wrote nothing
-   * sends a no-op. Its result may depend on an unacknowledged write, or this member may have been
-   * deposed, and the acknowledgement of the no-op rules out both.
+   * Waits until the replicas have acknowledged all writes so far. If the request wrote nothing, a
+   * no-op is replicated instead. Its acknowledgement proves that this member is still the primary,
+   * and that the request's result does not depend on a write that the replicas lack.
    */
   #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Finished): void {
     if (!wrote) this.#ownership.writeNoOp(slot)
@@ -178,7 +183,10 @@ export class Executor {
   }
 }
 
-/** The acknowledgement of a transaction: the strongest one that its writes ask for. */
+/**
+ * Returns the acknowledgement mode of a transaction: the strongest mode that any of its writes
+ * requests.
+ */
 export function strongestAck(list: readonly Operation[]): AckMode {
   return list.reduce<AckMode>(
     (most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most),
@@ -193,7 +201,7 @@ export function reportOutcome(outcome: Outcome, done: Done<Outcome>): void {
   else done(unchangedError(outcome.error), null)
 }
 
-/** The error for a request that was not executed. */
+/** Creates the error for a request that was not executed, with the standard message of its code. */
 export function unchangedError(code: ErrorCode): CacheError {
   return new CacheError(code, MESSAGES[code] ?? ERRORS[code].meaning)
 }

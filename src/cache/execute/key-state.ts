@@ -26,7 +26,7 @@ export class KeyState {
     return this
   }
 
-  /** The entry that a write replaces, live or not. */
+  /** The stored entry, even if it is expired or a tombstone. `null` if the store has none. */
   get stored(): Entry | null {
     return this.known ? this.found : null
   }
@@ -39,8 +39,9 @@ export class KeyState {
 
 /**
  * Whether the condition of an operation holds. `newExpiryMs` is the expiry that EXPIRE would set.
- * `other` is a version that is not in the entry: the token of the key's valid lease for
- * `Condition.IfLease`, and the version of a missing key for `Condition.IfUnchanged`.
+ * Two conditions compare against a version that the entry does not hold, which is passed as
+ * `other`. For `Condition.IfLease`, it is the token of the key's valid lease. For
+ * `Condition.IfUnchanged`, it is the version that WATCH has assigned to a missing key.
  */
 export function conditionHolds(
   operation: Operation,
@@ -85,8 +86,8 @@ function lastingUntil(expiresAtMs: number): number {
 }
 
 /**
- * Whether the stored value equals the first `comparedBytes` of the operation's value. That length
- * is checked, because it may come from the network.
+ * Whether the stored value equals the first `comparedBytes` bytes of the operation's value.
+ * `comparedBytes` is checked against the size of that value, because it may come from the network.
  */
 function hasValue(found: Entry, { value, valueStart, valueEnd, comparedBytes }: Operation): boolean {
   const end = valueStart + comparedBytes

@@ -21,8 +21,8 @@ const STEPS = 64
  */
 const MAX_WAIT_MS = 1000
 /**
- * The fraction of `forwardTimeoutMs` that a write waits for a congested replica. After that, the
- * write is executed anyway, and the replica's backlog grows.
+ * The fraction of `forwardTimeoutMs` that a large write waits while a replica has a large
+ * replication backlog. After that, the write is executed anyway, and the backlog grows further.
  */
 const BACKLOG_WAIT_SHARE = 1 / 5
 const BACKLOG_CHECK_MS = 1
@@ -73,7 +73,8 @@ export class LargeWrites {
         return
       }
       if (!this.#makeRoom(first.slot, first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
-      // The write stays in the queue during `begin`, so that a nested `wait` starts no second loop.
+      // The write is removed from the queue only after `begin`. If `begin` queues another write,
+      // `wait` then sees a non-empty queue and does not start a second processing loop.
       first.begin()
       waiting.shift()
       this.#startedMs = clock.now()
@@ -84,7 +85,8 @@ export class LargeWrites {
   #makeRoom(slot: number, requestBytes: number): boolean {
     const { hybrid, limits, ownership, store } = this.#context
     const bytes = Math.min(requestBytes, limits.maxKeyBytes + limits.maxValueBytes)
-    // Make room on the replicas first, because those evictions free memory on this member too.
+    // Evict for the replicas first. Entries evicted for a replica are removed on this member too,
+    // so less may remain to be evicted here.
     return ownership.makeRoomInCopies(slot, bytes, STEPS) && store.makeRoom(bytes, hybrid.physicalMs(), STEPS)
   }
 }

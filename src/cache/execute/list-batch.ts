@@ -21,9 +21,9 @@ batch.buffer = Buffer.allocUnsafeSlow(KEY_BYTES)
 batch.valueStart.fill(IS_OPERATION)
 
 /**
- * Executes items in order, as long as this member can answer them at once, and returns their
- * number. `prepare` resets an operation for an item, or returns `null` to stop before it. `each`
- * must not call the cache.
+ * Executes items from the start of the list for as long as this member can answer them
+ * synchronously, and returns how many it executed. `prepare` fills a reused operation from an item,
+ * or returns `null` to stop before that item. `each` must not call the cache.
  */
 export function executeListStart<Item>(
   cache: Pick<Cache, 'executeBatch'>,
@@ -56,7 +56,8 @@ export function executeListStart<Item>(
 }
 
 /**
- * Appends an operation to the batch. Returns false if it needs a replica or its key does not fit.
+ * Appends an operation to the batch. Returns false if the operation must wait for a replica's
+ * acknowledgement, or if its key does not fit into the batch's key buffer.
  */
 function add(operation: Operation): boolean {
   // A batch cannot wait for replicas.

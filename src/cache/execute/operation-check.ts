@@ -32,8 +32,8 @@ export class OperationCheck {
     const keyBytes = clientKeyBytes(operation, operation.key, keyStart, keyEnd)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
     if (code === Op.Get) return null
-    // Writes are refused before they are forwarded. Otherwise they would wait for a primary that
-    // may be on the other side of the partition.
+    // In a minority partition, refuse writes here instead of forwarding them. Otherwise they would
+    // wait for a primary that may be on the other side of the partition.
     const writes = operationRow(code)?.writes === true
     if (writes && ownership.refusesWrites) return writesRefused()
     if (writes && ownership.wasPaused) return unknownAge()
@@ -93,8 +93,9 @@ export function writesRefused(): CacheError {
 }
 
 /**
- * The error for a write that this member reads just after its process was suspended. The write may
- * be old: its client may have timed out and written the key again.
+ * The error for a write that this member reads from its socket just after its process was
+ * suspended. The client may have timed out meanwhile and written a newer value, which this write
+ * would overwrite.
  */
 export function unknownAge(): CacheError {
   return new CacheError(

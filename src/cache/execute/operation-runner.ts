@@ -72,12 +72,16 @@ export interface Effect {
 export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'term'>
 
 /**
- * Size of the reused buffer for a replaced entry that is returned. Larger entries are allocated.
+ * Size of the reused buffer that holds a key's previous entry when a write must return it. A larger
+ * entry is copied to newly allocated memory.
  */
 const OLD_BYTES = 4096
 /** A result up to this size, such as a number, is returned whatever `maxResultBytes` says. */
 const SHORT_RESULT_BYTES = 128
-/** The bytes to allow in a message for one outcome with a short result, not counting its key. */
+/**
+ * The bytes to reserve in a response message for one operation's outcome: its fixed fields and a
+ * short result, but not its key.
+ */
 const OUTCOME_BYTES = 192 + SHORT_RESULT_BYTES
 const POP_EVENTS: readonly number[] = [
   EventCode.ListPopLeft,
@@ -110,7 +114,10 @@ export class OperationRunner {
   readonly #returned = new Entry()
   readonly #delta = new Delta()
   readonly #strings = new StringReader()
-  /** The operation whose collection command is being executed, for the callback `mayReturn`. */
+  /**
+   * The operation whose collection command is being executed. The `mayReturn` callback of the
+   * command runner reads it to check the size of the result.
+   */
   #running: Operation | null = null
   /** The size of the latest result that `#mayReturn` has checked. */
   #resultBytes = 0
@@ -154,8 +161,8 @@ export class OperationRunner {
   }
 
   /**
-   * Executes one operation. The outcome is valid until the next one. The limits for keys and values
-   * have been checked.
+   * Executes one operation. The outcome is valid until the next operation runs. The caller must
+   * have checked the size limits for keys and values.
    */
   run(operation: Operation, slot: number): Outcome {
     if (operation.code === Op.Get) {
@@ -189,9 +196,10 @@ export class OperationRunner {
   }
 
   /**
-   * Whether a write that changed nothing was meant to change the key, such as a DEL of a missing
-   * key. Such a write must be logged, because it can conflict after a split brain. A pop from an
-   * empty collection and a `SET NX` of an existing key count as reads.
+   * Whether an operation that changed nothing still counts as a write, such as a DEL of a missing
+   * key. Such a write must be logged: during a split brain, the other primary may have a value for
+   * the key, which is a conflict. A pop from an empty collection and a `SET NX` of an existing key
+   * count as reads.
    */
   #isIdleWrite({ code }: Operation, { live }: KeyState): boolean {
     if (code === Op.WriteCollection) return !POP_EVENTS.includes(this.#commands.event)
@@ -251,8 +259,9 @@ export class OperationRunner {
   }
 
   /**
-   * Calls `run`, and makes the operations that it executes with `runInUnit` one atomic unit. If
-   * `stores` is true, they may need more memory, and a copy that is over its limit refuses them.
+   * Calls `run`, and makes the operations that it executes with `runInUnit` one atomic unit.
+   * `stores` says that these operations may need more memory. If so, and this member or a replica
+   * is over its memory limit, all writes of the unit are refused.
    */
   asUnit<T>(stores: boolean, run: () => T): T {
     const isRefused =
@@ -261,8 +270,8 @@ export class OperationRunner {
   }
 
   /**
-   * Executes one operation within `asUnit`. The first write decides whether all writes of the
-   * atomic unit get memory, or none.
+   * Executes one operation within `asUnit`. If the first write of the atomic unit gets memory, all
+   * later writes get memory too. If it fails with `OUT_OF_MEMORY`, so do all later writes.
    */
   runInUnit(operation: Operation): Outcome {
     const { unit } = this.#store
@@ -279,7 +288,7 @@ export class OperationRunner {
   /**
    * Executes operations in order as one atomic unit. The caller has checked `refusalOf`. A failed
    * `Op.Require` skips the operations that depend on it. An operation fails without a change if its
-   * result would take the total over `MAX_UNIT_RESULT_BYTES`.
+   * result would make the total size of all results exceed `MAX_UNIT_RESULT_BYTES`.
    */
   runAll(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     return this.asUnit(false, () => this.#runList(list, each))
@@ -291,8 +300,9 @@ export class OperationRunner {
     let leftBytes = list.reduce((left, one) => left - OUTCOME_BYTES - one.keyEnd + one.keyStart, MAX_UNIT_RESULT_BYTES)
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
-      // Skip the check for resent writes. `refusalOf` has done it, and it would now mistake earlier
-      // writes of this transaction for those of other clients.
+      // Disable the check whether a resent write would undo a newer write. `refusalOf` has already
+      // done that check. Repeated here, it would mistake earlier writes of this transaction for
+      // newer writes of other clients.
       operation.firstSentMs = 0
       const { room, maxResultBytes, hasRoom } = operation
       operation.room = null
@@ -322,8 +332,8 @@ export class OperationRunner {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
     if (!known) {
-      // The key has no entry, but a later write may have been evicted, expired or invalidated
-      // since.
+      // The key has no entry now. But another client may have written it after the first attempt,
+      // and that entry may have been evicted, expired or invalidated since.
       const { reason, ms } = this.#removalOf(operation.keyBytes())
       if (reason !== null && reason !== 'invalidated' && ms + PRECISION_MS > firstSentMs) return true
       return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
@@ -503,7 +513,8 @@ export class OperationRunner {
     this.#running = operation
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
     this.#running = null
-    // If a pop had no memory for its result, `#mayReturn` has set the error already. Keep that one.
+    // If a pop failed because no response memory was available, `#mayReturn` has already set
+    // `RESPONSE_TOO_LARGE`. Do not overwrite that error.
     if (error !== null) return this.#result.error === null ? this.#fail(error) : this.#result
     const { collection, count, effect, results } = commands
     if (isRead && !this.#mayReturn(operation, this.#replyBytes())) return this.#result
@@ -537,16 +548,19 @@ export class OperationRunner {
     return length + this.#strings.over(buffer, 0, length).count() * STRING_FRAME_BYTES
   }
 
-  /** A method of its own, because a closure in `runFound` would cost every call an allocation. */
+  /**
+   * Executes a RENAME or COPY as one atomic unit. This is a separate method because a closure
+   * within the dispatching code would cause an allocation for every operation.
+   */
   #transferAsUnit(operation: Operation, state: KeyState): Outcome {
     return this.asUnit(false, () => this.#transfer(operation, state))
   }
 
   /**
-   * Executes RENAME and COPY. The target is written first, so that the source stays if there is no
-   * memory. RENAME of a large value deletes the source first and gives its memory to the target,
-   * which needs no copy and evicts nothing. The atomic unit is admitted by then, so the write of
-   * the target cannot be refused.
+   * Executes RENAME and COPY. The target is normally written first, so that the source is kept if
+   * memory runs out. RENAME of a large value deletes the source first and reuses its buffer for the
+   * target, which avoids a copy and evictions. That is safe because the atomic unit is by then
+   * exempt from memory checks, so writing the target cannot be refused.
    */
   #transfer(operation: Operation, state: KeyState): Outcome {
     const { value, valueStart, valueEnd, key, keyStart, keyEnd, condition } = operation
@@ -572,7 +586,8 @@ export class OperationRunner {
         (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
       entry.setKey(target).setValue(source.value, source.valueStart, source.valueEnd).copyTags(source)
       const replaced = this.#store.peek(target, 0, target.length, other) ? other : null
-      // The caller has checked that both keys are in one slot, or that all slots are here.
+      // The target can be written locally: the caller has checked that both keys are in one slot,
+      // or that this member is the primary of both slots.
       return this.#put(operation, entry, replaced, slotOf(target, 0, target.length))
     }
     const passesMemory = isLarge && operation.code === Op.Rename && this.hasRoom
@@ -639,7 +654,10 @@ export class OperationRunner {
     return found.bytes > OLD_BYTES ? found.copy() : found.copyTo(this.#old, this.#oldBytes)
   }
 
-  /** Replaces a live entry with a tombstone. If the key is not live, only ends its lease. */
+  /**
+   * Replaces a live entry with a tombstone. If the key has no live entry, no tombstone is written,
+   * but a stampede lease on the key is still ended.
+   */
   #writeTombstone(
     operation: Operation,
     state: KeyState,
@@ -697,8 +715,9 @@ export class OperationRunner {
   }
 
   /**
-   * Stamps the tags of an entry, so that only later invalidations of these tags hide it. A value
-   * computed under a lease gets the lease's stamp, so that invalidations since then hide it too.
+   * Sets the timestamp of an entry's tags. Invalidating a tag hides the entry only if the
+   * invalidation is later than this timestamp. A value that was computed under a lease gets the
+   * lease's timestamp, so that an invalidation during the computation hides the value too.
    */
   #stampTags(operation: Operation, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {
@@ -765,7 +784,7 @@ function eventOf({ code, expiry, event }: Operation): EventCode {
   }
 }
 
-/** Whether the operation fails if its value is a collection. */
+/** Whether the operation fails with `WRONG_TYPE` if its key holds a collection. */
 function needsString({ code, condition, flags }: Operation): boolean {
   if ((flags & Flag.AnyType) !== 0) return false
   return operationRow(code)?.needsString === true || condition === Condition.IfEqual || (flags & Flag.WantOld) !== 0

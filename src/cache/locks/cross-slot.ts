@@ -6,10 +6,11 @@
  * cannot wait for each other. A transaction that holds no lock yet delays nobody, so it may wait
  * longer for its first lock than for the others.
  *
- * 2. The primaries return the entries. The operations are executed on them here, in one turn. If
- * the result needs more memory at a primary that is full, nothing is written anywhere. Large
- * collections stay at their primaries. The primaries execute commands on them speculatively, and
- * the operations are executed again with the results (`remote-collection.ts`).
+ * 2. The primaries return the entries. The coordinating member executes the operations on these
+ * entries, in one turn of the event loop. If the result needs more memory at a primary that is
+ * full, nothing is written anywhere. Large collections stay at their primaries. The primaries
+ * execute commands on them speculatively, and the operations are executed again with the results
+ * (`remote-collection.ts`).
  *
  * 3. The primaries get what was written, apply it and release the locks.
  *
@@ -50,10 +51,15 @@ export interface CrossSlotRequest {
   readonly keys: readonly Buffer[]
   readonly ack: AckMode
   readonly requester: Requester | null
-  /** Reserves memory for the results of the transaction. `null`: they are not limited. */
+  /**
+   * Reserves response memory for the results of the transaction. If `null`, nothing is reserved.
+   */
   readonly room: ResponseRoom | null
   readonly timing: Timing | null
-  /** Executes operations on these keys. May be called several times: the last call counts. */
+  /**
+   * Executes the transaction's operations. May be called several times, and only the writes of the
+   * last call are committed.
+   */
   readonly run: (operations: OperationRunner) => void
   /** Called once, at the latest after the timeout. */
   readonly done: (error: CacheError | null) => void
@@ -77,7 +83,10 @@ export class CrossSlotTransactions {
   readonly #locks: SlotLocks
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
-  /** The last number in a transaction ID. It starts at the time, so a restart repeats no IDs. */
+  /**
+   * The number in the latest transaction ID. It starts at the current time in ms, so that a
+   * restarted member does not reuse the IDs of its previous process.
+   */
   #lastNumber: number
 
   constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads) {
@@ -118,13 +127,17 @@ export class CrossSlotTransactions {
     this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
   }
 
-  /** Executes one round of the transaction under its locks. Then commits, aborts or speculates. */
+  /**
+   * Executes the transaction once on the locked entries. Then commits or aborts it, or, if it has
+   * used predicted results, gets the real results from the primaries and executes it again.
+   */
   #execute(attempt: Attempt, operations: OperationRunner): void {
     const { clock, forwardTimeoutMs, hybrid } = this.#context
     const { request, deadlineMs, entries, keys } = attempt
     const startedMs = clock.now()
     const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
-    // Abort well before the locks expire. Otherwise some primaries might commit and others refuse.
+    // Abort if half of the locks' lifetime has passed. If locks expired during the commit, some
+    // primaries might commit while others refuse.
     if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2) {
       this.#abort(attempt, keys.length, null)
       return
@@ -140,7 +153,8 @@ export class CrossSlotTransactions {
     entries.beginRound(hybrid.physicalMs())
     request.run(operations)
     const { predicted } = entries
-    // If this round alone took half the lock time and the locks have expired, a retry is futile.
+    // If this one execution took over half of the locks' lifetime and the locks have expired, a
+    // retry would be too slow as well. So the transaction fails instead of starting again.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
     if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
     else if (predicted.length > 0 && clock.now() >= deadlineMs)
@@ -151,8 +165,9 @@ export class CrossSlotTransactions {
   }
 
   /**
-   * Has the primaries speculatively execute the commands whose results the last round predicted.
-   * Every primary is called, even without such commands, because the call renews its locks.
+   * Gets the real results of the commands whose results were only predicted in the last round:
+   * their primaries execute them speculatively. Primaries without such commands are called too,
+   * because the call renews their locks.
    */
   #speculate(attempt: Attempt, predicted: readonly RemoteCollection[], done: () => void): void {
     const sentMs = this.#context.clock.now()
@@ -209,7 +224,8 @@ export class CrossSlotTransactions {
     const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
     const locked: CallDone<LockResponse> = (_failure, reply) => {
       if (reply === null || reply === 'refused') {
-        // Unlock this primary too, because it may have granted the lock and its response was lost.
+        // Unlock this primary too: it may have granted the lock even though no response has
+        // arrived.
         this.#abort(attempt, i + 1, null)
       } else if (reply instanceof CacheError) {
         this.#abort(attempt, i, reply)
@@ -225,8 +241,8 @@ export class CrossSlotTransactions {
   }
 
   /**
-   * Releases the locks of the first `count` primaries. Without an error, the transaction starts
-   * again.
+   * Releases the locks at the first `count` primaries. Then fails the transaction with `error`, or
+   * starts it again if `error` is `null`.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
     this.#unlockAll(attempt, count)
@@ -239,7 +255,10 @@ export class CrossSlotTransactions {
     for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
   }
 
-  /** Sends each primary its written entries and releases its locks, also if it has no writes. */
+  /**
+   * Sends each primary the entries that were written to its slots, and releases its locks.
+   * Primaries without writes are called too, to release their locks.
+   */
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs } = this.#context
     const { request, id, keys, entries } = attempt
@@ -251,7 +270,8 @@ export class CrossSlotTransactions {
       const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
       return { name, writes, idleKeys: entries.idleKeys.filter((key) => slots.has(slotOf(key))) }
     })
-    // Check all sizes first. If one message were too large to send, only a part would be committed.
+    // Check the size of every commit message before sending any. Otherwise one message might be too
+    // large to send after other primaries have already committed.
     if (byPrimary.some(({ writes }) => bytesOf(writes) > MAX_WRITTEN_BYTES)) {
       this.#abort(attempt, keys.length, tooLarge('writes', MAX_WRITTEN_BYTES))
       return
@@ -267,8 +287,9 @@ export class CrossSlotTransactions {
     gather(byPrimary, commit, (parts) => {
       const results = parts.flat()
       const nowMs = clock.now()
-      // Keep later reads away from stale replicas of all these slots. That includes slots without a
-      // write, because the client may rely on a deletion that found no key.
+      // Record a write for every slot of the transaction, so that later reads avoid replicas that
+      // lack it. Slots in which nothing changed are included: after deleting a missing key, the
+      // client must not read an old value of that key from a stale replica.
       for (const key of request.keys) this.#replicaReads.written(slotOf(key), nowMs)
       if (results.length > 0 && results.every((result) => result === 'refused'))
         this.#retry(request, attempt.deadlineMs)

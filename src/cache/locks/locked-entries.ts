@@ -34,14 +34,18 @@ export class LockedEntries
   /** The keys that the transaction has declared, as latin1. It may use no others. */
   readonly #keys = new Set<string>()
   /**
-   * The entries by latin1 key. `#locked` has them as received, `#entries` with this round's writes.
+   * The entries by key (as latin1). `#locked` holds them as the primaries sent them. `#entries`
+   * also includes the writes of the current round.
    */
   readonly #locked = new Map<string, Entry>()
   readonly #entries = new Map<string, Entry>()
   readonly #remote = new Map<string, RemoteCollection>()
   /** The writes to commit, by key: the final entry, or all deltas of a remote collection. */
   readonly #written = new Map<string, LockedWrite[]>()
-  /** Only `OperationRunner` uses this atomic unit. At the commit, each primary opens its own. */
+  /**
+   * An atomic unit that exists only because `OperationRunner` requires one. At the commit, each
+   * primary applies the writes in an atomic unit of its own.
+   */
   readonly unit: AtomicUnit = new AtomicUnit()
   /** For each primary that has reported a full store: the set of its locked slots. */
   readonly #full: ReadonlySet<number>[] = []
@@ -57,7 +61,8 @@ export class LockedEntries
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
   /**
-   * The keys of this round's writes that changed nothing. Their primaries still log these writes.
+   * The keys of this round's writes that changed nothing, such as a DEL of a missing key. Their
+   * primaries still log these writes, to detect conflicts after a split brain.
    */
   idleKeys: Buffer[] = []
   #hasLeases = false
@@ -69,7 +74,10 @@ export class LockedEntries
     this.tagRules = tagRules
   }
 
-  /** No term is needed here: the primaries have checked it for the missing keys that they sent. */
+  /**
+   * Always returns `null`. A slot's term is only needed to validate the versions of watched missing
+   * keys, and the primaries did that before they sent these versions.
+   */
   term(): null {
     return null
   }
@@ -83,8 +91,8 @@ export class LockedEntries
   }
 
   /**
-   * The collections whose results this round has predicted. If there are any, the round is
-   * discarded.
+   * The remote collections for which this round has used predicted results. If there are any, this
+   * round's writes are not committed, and the transaction is executed again.
    */
   get predicted(): RemoteCollection[] {
     return [...this.#remote.values()].filter(({ isPredicted }) => isPredicted)
@@ -115,8 +123,9 @@ export class LockedEntries
   }
 
   /**
-   * Starts a round by discarding the writes of the last one. Keeps the last round's time unless it
-   * is older than half of `LOCK_MS`, so that time-dependent commands repeat their results.
+   * Starts a new round (one execution of the transaction), and drops the writes of the previous
+   * round. The previous round's time is reused unless it is older than half of `LOCK_MS`, so that
+   * commands that depend on the time give the same results again.
    */
   beginRound(nowMs: number): void {
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
@@ -220,7 +229,8 @@ export class LockedRunner extends OperationRunner {
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
     remote.needValue()
-    // Until the collection is fetched for the next round, predict that the key is missing.
+    // The operation needs the whole collection, which will be fetched before the next round. For
+    // this round, predict the result as if the key did not exist.
     return new Result()
   }
 
@@ -240,7 +250,8 @@ function nameOf({ key, keyStart, keyEnd }: Entry): string {
 }
 
 /**
- * The total size of the entries in `slots`. Tombstones do not count, as a full store evicts them.
+ * The total size of the entries in `slots`. Tombstones are left out, because a full store evicts
+ * them.
  */
 function valueBytesIn(slots: ReadonlySet<number>, entries: ReadonlyMap<string, Entry>): number {
   let sum = 0

@@ -3,9 +3,10 @@
  * slots. The transaction works on a placeholder. The primary executes its commands speculatively:
  * it returns their results and undoes their changes.
  *
- * A transaction runs synchronously and cannot wait for a result. So it gets a prediction, and is
- * executed again in a new round when the real results have arrived. All predicted commands of a
- * round are sent together. Only a round without any prediction is committed.
+ * A transaction runs synchronously and cannot wait for a result. So the transaction continues with
+ * a predicted result, and is executed again in a new round when the real results have arrived. All
+ * predicted commands of a round are sent together. Only a round without any prediction is
+ * committed.
  *
  * Each round repeats the earlier commands, so a long chain of dependent commands is cheaper on a
  * copy. The collection is therefore fetched once the commands and results of all rounds are as
@@ -19,7 +20,10 @@ import type { CollectionKind } from '../../model/item.ts'
 import { MIN_PREDICTIONS, PREDICTION_GROWTH } from '../options.ts'
 import type { SpeculationRequest, SpeculationResponse } from '../remote/call-table.ts'
 
-/** A command that equals one of this many previous commands is predicted to repeat its result. */
+/**
+ * If a command equals one of the last `LOOP_COMMANDS` commands with known results, it is probably
+ * part of a loop, and is predicted to return the same result again.
+ */
 const LOOP_COMMANDS = 4
 /** The overhead of one command and its result in messages: lengths and flags. */
 const STEP_BYTES = 24
@@ -36,22 +40,30 @@ export class RemoteCollection {
   readonly entry: Entry
   /** Size of the value at the primary. */
   readonly bytes: number
-  /** The commands whose real results are known, in order. This round is at `#position`. */
+  /**
+   * The commands whose real results are known, in order of execution. `#position` is the index of
+   * the next one that the current round is expected to repeat.
+   */
   readonly #steps: Step[] = []
   #position = 0
   #predicted: Buffer[] = []
   #needsValue = false
   #wasRefused = false
-  /** How many steps the last round reached, and the most steps that any round has gained. */
+  /**
+   * `#lastPosition` is the number of known results that the previous round used. `#mostGained` is
+   * the largest increase of that number from one round to the next.
+   */
   #lastPosition = 0
   #mostGained = 0
   /**
-   * The total size of the commands and results of all rounds, to decide when to fetch the value.
+   * The total size of the commands and results of all rounds. Once it reaches the size of the
+   * collection, fetching the whole collection is cheaper than further speculative execution.
    */
   #usedBytes = 0
 
   constructor(entry: Entry, bytes: number) {
-    // The placeholder claims one item, and is long enough that EXPIRE writes a delta, not the
+    // The placeholder value has the header of a collection with one item. It is longer than
+    // `MIN_DELTA_BYTES`, so that EXPIRE writes a delta instead of storing the placeholder as the
     // value.
     const placeholder = Buffer.alloc(MIN_DELTA_BYTES + 1)
     placeholder.set([entry.kind, 1])
@@ -80,9 +92,10 @@ export class RemoteCollection {
   }
 
   /**
-   * Returns the known result of the next command, or else a prediction. `null`: predict the result
-   * for a missing key. `too many`: the round should end, because predictions may keep a loop
-   * running forever.
+   * Returns the result of the transaction's next command: the real result if it is known, else a
+   * prediction. `null` tells the caller to predict the result that a missing key would give.
+   * `too many` means that this round has made too many predictions and should end, because wrong
+   * predictions could keep a script's loop running forever.
    */
   next(command: Buffer): SpeculatedCommand | null | 'too many' {
     const steps = this.#steps
@@ -94,8 +107,9 @@ export class RemoteCollection {
     steps.length = this.#position
     this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
     if (this.#predicted.length >= MIN_PREDICTIONS + PREDICTION_GROWTH * this.#mostGained) {
-      // Alternate between the error and "key is missing". A script that ignores errors may loop
-      // until the collection is empty.
+      // Try to end the script's loop by alternating between an error and "key is missing". The
+      // error alone is not enough, because a script may ignore errors and loop until the collection
+      // is empty.
       this.#wasRefused = !this.#wasRefused
       return this.#wasRefused ? 'too many' : null
     }
@@ -106,7 +120,8 @@ export class RemoteCollection {
 
   /**
    * Records whether the command of the last `next` call failed because its result was too large. If
-   * that differs from the last round, the results of all later commands are discarded.
+   * the command fared differently in the previous round, the known results of all later commands
+   * are dropped, because they assumed another state of the collection.
    */
   setRefused(isRefused: boolean): void {
     const step = this.#steps[this.#position - 1]
@@ -137,13 +152,20 @@ export class RemoteCollection {
   }
 }
 
-/** A command runner that also handles placeholders, with known or predicted results. */
+/**
+ * A command runner that also handles large collections that have stayed at their primary. A command
+ * on such a collection gets its result from an earlier round, or a predicted result.
+ */
 export class RemoteCommands extends CommandRunner {
   /** The remote collections, by the buffer of their placeholder. */
   readonly collections = new Map<Buffer, RemoteCollection>()
   /** True if a primary had no memory for a command of this round. */
   lacksMemory = false
-  /** The random commands (such as SPOP) on local collections, in order, kept for the next round. */
+  /**
+   * The commands with a random choice (such as SPOP) that ran on locally held collections, in
+   * order. They include their random number, and are kept so that the next round makes the same
+   * choices.
+   */
   readonly #random: Buffer[] = []
   #randomCount = 0
 
@@ -182,8 +204,8 @@ export class RemoteCommands extends CommandRunner {
   }
 
   /**
-   * Returns the command with the random number that it had in the last round. It then picks the
-   * same items, on which later commands may depend.
+   * Returns the command with the random number that it had in the previous round. The command then
+   * picks the same items again, so that later commands that use these items stay the same too.
    */
   #asInLastRound(command: Buffer): Buffer {
     const i = this.#randomCount++

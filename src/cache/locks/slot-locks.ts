@@ -120,7 +120,7 @@ export class SlotLocks {
     lock.timer = this.#context.clock.after(LOCK_MS, () => this.#release(id))
   }
 
-  /** Whether this member, or another copy of the slots, has no room for a further entry. */
+  /** Whether this member, or a replica of one of the slots, has no memory for another entry. */
   #isFull(slots: ReadonlySet<number>): boolean {
     const { hybrid, ownership, store } = this.#context
     return !store.hasRoom(hybrid.physicalMs()) || [...slots].some((slot) => !ownership.copiesHaveRoom(slot))
@@ -128,7 +128,8 @@ export class SlotLocks {
 
   #respond({ id, keys, slots, respond }: LockRequest): void {
     const { limits, ownership, store } = this.#context
-    // The entries must fit into one message, as the writes must.
+    // All entries are returned in one message, so the limit for the commit message applies here
+    // too.
     const maxBytes = Math.min(MAX_LOCKED_BYTES + 2 * limits.maxValueBytes, MAX_WRITTEN_BYTES)
     const isFull = this.#isFull(slots)
     const found = new Entry()
@@ -197,8 +198,9 @@ export class SlotLocks {
   }
 
   /**
-   * Whether a collection that the deltas apply to is gone. That is harmless, and ignored, if the
-   * collection would be expired or deleted after the deltas anyway.
+   * Whether the writes include deltas for a collection that no longer exists here, for example
+   * after an eviction. A missing collection is ignored if the writes would delete it or leave it
+   * expired anyway.
    */
   #lacksCollection(writes: readonly LockedWrite[]): boolean {
     const nowMs = this.#context.hybrid.physicalMs()
@@ -228,8 +230,8 @@ export class SlotLocks {
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
-    // The majority lease may have lapsed only for a round trip. Retry instead of refusing, because
-    // other primaries may have committed their part already.
+    // This member's majority lease has lapsed, but may be renewed within a round trip. Retry later
+    // instead of refusing, because other primaries may have committed their part already.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
       const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
       const later = { ...request, writes: kept, idleKeys: idleKeys.map((key) => Buffer.from(key)) }
@@ -260,8 +262,9 @@ export class SlotLocks {
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, ackMs, (confirmed) => {
-          // Mark the writes as acknowledged at the first confirmation, because this member may lose
-          // that slot before the last one arrives.
+          // Mark the writes as acknowledged as soon as one slot is confirmed. If this member lost
+          // that slot while it waits for the other slots, the confirmed writes would otherwise
+          // count as failed.
           if (confirmed) acknowledge()
           done(confirmed)
         })

@@ -112,8 +112,8 @@ export class AtomicRequests {
   }
 
   /**
-   * Locks the slot until a paused request has ended (`rest`), and then waits for replicas and the
-   * disk.
+   * Finishes a script that has paused: keeps its slot locked until the promise `rest` resolves, and
+   * then waits until replicas and the disk have the script's writes.
    */
   finishLater(
     rest: Promise<void>,
@@ -127,8 +127,8 @@ export class AtomicRequests {
     ownership.lockSlots([slot])
     void rest.then(() => {
       ownership.unlockSlots([slot])
-      // Execute the waiting requests before responding, because the client's next request may lock
-      // the slot again.
+      // Run the queued requests before responding. Otherwise the client's next script could lock
+      // the slot again, and the queued requests would starve.
       this.#router.retryQueued()
       this.#executor.confirmEarlierWrites(slot, ack, diskChanges, confirmMs, done)
     })

@@ -32,7 +32,8 @@ const EXPIRES = 4
 
 export function writeResponse(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
-  // The short form is only for a GET without flags that has found a string.
+  // Only a GET without flags that has found a string gets the compact response of `writeValue`. All
+  // other operations get a full outcome.
   if (
     entry === null ||
     operation.code !== Op.Get ||
@@ -54,8 +55,9 @@ function writeValue(writer: ByteWriter, entry: Entry): void {
 }
 
 /**
- * Reads the short response to a GET, which follows `ResponseStatus.Value`. `entry` must have the
- * requested key. Its value then points into the reader's buffer.
+ * Reads the compact response to a GET, which follows the byte `ResponseStatus.Value`. The caller
+ * must have set the requested key in `entry`. The value of `entry` then points into the reader's
+ * buffer.
  */
 export function readValue(reader: ByteReader, entry: Entry, into: Result): Outcome {
   const flags = reader.u8()
@@ -93,8 +95,8 @@ export class MemberBatchResponses implements BatchResponses {
 }
 
 /**
- * Offsets of the fields that `writeOperation` writes after the slot, and of the key of a plain
- * operation.
+ * Byte offsets within an encoded operation of a batch, counted from the slot number that precedes
+ * it. `PLAIN_KEY_AT` is the offset of the key if the operation has no optional fields.
  */
 const CODE_AT = 2
 const PRESENT_AT = 3
@@ -106,8 +108,8 @@ const PLAIN_KEY_AT = CONDITION_AT + 1 + LENGTH_BYTES
 
 /**
  * Fills `batch` with up to `count` encoded operations from `buffer[at]` on, and returns their
- * number. Stops at the first operation that is not a plain GET or SET in the slot that it names.
- * The caller reads that one with `readOperation`.
+ * number. Stops at the first operation that is not a plain GET or SET, or whose key is not in the
+ * slot that the sender has stated. The caller decodes that operation with `readOperation`.
  */
 export function readCommandBatch(buffer: Buffer, at: number, count: number, batch: RequestBatch): number {
   const most = Math.min(count, BATCH_CAPACITY)

@@ -5,8 +5,8 @@
  *
  * A message costs as much as dozens of operations, so batches grow with the load. A batch is sent
  * once an event-loop turn has added nothing and the previous batch is answered. The clients that
- * this answer has served can then still add their next requests. Responses to the batches of other
- * members wait for the same turn, so that both travel in one message.
+ * were waiting for the previous batch then have time to add their next requests. Responses to the
+ * batches of other members wait for the same turn, so that both travel in one message.
  *
  * Order: the receiver executes a batch in order. After the first operation that it does not
  * execute, it executes no other one of the same slot. A caller may therefore add several operations
@@ -60,20 +60,30 @@ export class BatchSender {
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
   /**
-   * Deferred responses to other members, as functions that send them along with the next batches.
+   * Responses to the batches of other members, held back so that they share a message with this
+   * member's next outgoing batches. Each function sends one response.
    */
   readonly #responses: (() => void)[] = []
   /** Reused to decode each outcome in the response to a batch. */
   readonly #outcome = new Result()
   readonly #value = new Entry()
-  /** The number of unanswered batches by member, not counting those of kind `acknowledged`. */
+  /**
+   * The number of unanswered batches by receiving member. Batches that wait for a replica's
+   * acknowledgement are not counted, because they are slow and must not hold back other batches.
+   */
   readonly #underWay = new Map<string, number>()
   readonly #sendCollectedSoon: () => void
   readonly #sendCollectedLater: () => void
   #lastNumber = 0
-  /** True if an operation or a response has arrived in this event-loop turn. */
+  /**
+   * True if an operation or a response has arrived in this event-loop turn, so that waiting for
+   * another turn may make the batches larger.
+   */
   #isBusy = false
-  /** When the current series of busy turns began, by `Clock.now`. Infinite if there is none. */
+  /**
+   * Since when every event-loop turn has brought new operations or responses, by `Clock.now`.
+   * Infinite once the collected batches have been released for sending.
+   */
   #busySinceMs = Number.POSITIVE_INFINITY
 
   constructor(context: Context, router: RequestRouter, replicaReads: ReplicaReads, counters: Counters) {
@@ -87,8 +97,8 @@ export class BatchSender {
 
   /**
    * Copies the operation into the batch for the member `name`. Returns false, without any effect,
-   * if it must be sent alone. `copyAgeMs` is set for a read from a replica, and limits its
-   * staleness.
+   * if the operation cannot be batched and must be sent alone. `copyAgeMs` is set only for a read
+   * from a replica, and is the staleness that this replica may have.
    */
   send(
     operation: Operation,
@@ -115,28 +125,35 @@ export class BatchSender {
     return true
   }
 
-  /** Whether `send` would add the operation to the batch that `operation.batch` names. */
+  /**
+   * Whether `send` would add the operation to the same batch as the caller's previous operation,
+   * whose batch number is in `operation.batch`.
+   */
   takes(operation: Operation, name: string): boolean {
     return takes(this.#collectingFor(name, this.#kindAtPrimary(operation, name)), operation)
   }
 
-  /** `acknowledged` if the operation waits for a replica, or must stay behind one that does. */
+  /**
+   * Chooses the kind of batch for an operation that goes to its primary. The kind is `acknowledged`
+   * if the operation waits for a replica. It is also `acknowledged` if the caller's previous
+   * operation is in such a batch, so that the two stay in order.
+   */
   #kindAtPrimary({ ack, batch, isBatched }: Operation, name: string): BatchKind {
     if (ack !== AckMode.Local) return 'acknowledged'
     return isBatched && batch === this.#collectingFor(name, 'acknowledged')?.number ? 'acknowledged' : 'plain'
   }
 
   /**
-   * If `operation.batch` names a batch of replica reads that can take this read, returns its
-   * receiver. Otherwise `null`.
+   * If the caller's previous operation (`operation.batch`) is in an unsent batch of replica reads
+   * that can take this read too, returns the member that gets this batch. Otherwise returns `null`.
    */
   copyOf(operation: Operation): string | null {
     return this.#collecting.find((batch) => batch.kind === 'replica-read' && takes(batch, operation))?.name ?? null
   }
 
   /**
-   * Sends the response to another member's batch. If this member is collecting batches, a small
-   * response is copied and deferred, so that it travels in the same message.
+   * Sends the response to another member's batch. If this member is collecting batches of its own,
+   * a small response is held back, so that it can share a message with them.
    */
   respond(response: Buffer, send: (response: Buffer) => void): void {
     const isCollecting = this.#isBusy || this.#busySinceMs !== Number.POSITIVE_INFINITY
@@ -149,7 +166,7 @@ export class BatchSender {
     this.#sendWhenQuiet()
   }
 
-  /** Ends all batches that were not sent yet, as if their receivers were unreachable. */
+  /** Fails all batches that were not sent yet, as if their receivers were unreachable. */
   close(): void {
     for (const batch of this.#collecting.splice(0)) {
       batch.body(0)
@@ -245,8 +262,9 @@ export class BatchSender {
   }
 
   /**
-   * Passes each result in a response to its callback. Throws `MalformedError`, and the remaining
-   * operations then count as lost.
+   * Passes each result in the response to a batch to the callback of its operation. If the response
+   * is malformed, throws `MalformedError`, and the remaining operations are handled as if their
+   * response was lost.
    */
   #read(batch: Batch, body: Buffer): void {
     const reader = new ByteReader(body)
@@ -268,8 +286,9 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
-    // A replica also returns the reads that follow one whose result needs memory. That does not
-    // mean that the replica is unavailable.
+    // Decide whether to stop sending reads to this replica for a while. An error is no reason, nor
+    // is a lack of response memory. After a read that lacked memory, the replica returns the later
+    // reads of that slot unexecuted to keep their order, which is no reason either.
     const isAvailable =
       how === ResponseStatus.Error || how === ResponseStatus.NoRoom || batch.retries.has(batch.slot(i))
     if (batch.kind === 'replica-read' && !isAvailable) this.#replicaReads.avoid(batch.name)
@@ -326,8 +345,9 @@ export class BatchSender {
   }
 
   /**
-   * Retries the batch's next unanswered operation with `begin`. If an earlier operation of the same
-   * caller and slot is being retried, queues it behind that one instead.
+   * Retries the batch's next unanswered operation by calling `begin`. If an earlier operation of
+   * the same caller and slot is still being retried, the operation is queued behind it instead, to
+   * keep their order.
    */
   #retry(batch: Batch, done: Done<Outcome>, begin: BeginRetry): void {
     const i = batch.answered++
@@ -354,7 +374,8 @@ export class BatchSender {
       if (request.neededRoom) retry.deadlineMs = this.#context.clock.now() + this.#context.forwardTimeoutMs
       if (error === null) done(null, outcome)
       else done(error, null)
-      // Wait for a later turn, because the rest of the batch's response may still add to the queue.
+      // Retry the queued operations in a later turn. The response to the batch may still be being
+      // read, and may add further operations to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
     }
     const request = this.#router.requestFor(operation, retry.slot, finish)

@@ -31,7 +31,8 @@ import { KNOWN_TERM, ResponseStatus, readOperation, writeError, writeOutcome } f
 const KEPT_BYTES = 1024 * 1024
 
 /**
- * The callback for outcomes of full operations. `readCommandBatch` yields only plain GET and SET.
+ * An empty callback for the outcomes of requests other than plain GET and SET. It is never called,
+ * because `readCommandBatch` yields no such requests.
  */
 const NO_OPERATIONS = (): void => {}
 
@@ -73,7 +74,10 @@ export class BatchServer {
   readonly #sender: BatchSender
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
-  /** The results that precede those in `#response`. `null` unless a write waits for a replica. */
+  /**
+   * The earlier part of the response, if it contains writes that still wait for a replica.
+   * `#response` holds the results after them. `null` if no write of this batch waits.
+   */
   #late: LateResponse | null = null
   readonly #responses = new MemberBatchResponses(this.#response)
   readonly #batchRunner: BatchRunner
@@ -84,8 +88,9 @@ export class BatchServer {
   /** The slot of `#operation`. */
   #slot = 0
   /**
-   * The slots on which this batch has returned an operation, because it needs the disk or has a
-   * large result. Later operations on these slots are returned too, to keep their order.
+   * The slots for which an operation of the current batch was sent back unexecuted, because it must
+   * wait for the disk or has a large result. Later operations on these slots are sent back too, so
+   * that they do not overtake it.
    */
   readonly #heldSlots = new Set<number>()
   readonly #replicaReads: ReplicaReads
@@ -97,8 +102,8 @@ export class BatchServer {
   }
 
   /**
-   * `batchRunner` must have counters of its own, because a request counts in the statistics of the
-   * member that received it from the client.
+   * `batchRunner` must have separate counters that are not reported. The forwarding member has
+   * already counted these requests, and they would otherwise be counted twice.
    */
   constructor(
     context: Context,
@@ -164,7 +169,8 @@ export class BatchServer {
         left--
         this.#single--
       } catch (error) {
-        // The earlier operations were executed, so the call must not fail as a whole.
+        // If an operation after the first is malformed, respond with the results so far. Failing
+        // the whole call would hide that the earlier operations were executed.
         if (!(error instanceof MalformedError) || left === count) throw error
         break
       }
@@ -217,10 +223,12 @@ export class BatchServer {
     const late = this.#late
     late.append(this.#response)
     const fill = late.reserve()
-    // The same time limit as for a single forwarded request (`RequestRouter.serve`).
+    // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
     const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
     const keptBytes = this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
-      // `NoRoomError` is reported synchronously, before the next operation of the batch runs.
+      // `NoRoomError` (result too large) is reported synchronously. So the slot is marked before
+      // the next operation of the batch runs, and no later operation on the slot overtakes this
+      // one.
       if (error instanceof NoRoomError) this.#heldSlots.add(slot)
       const writer = new ByteWriter(64)
       if (error === null) writeOutcome(writer.u8(ResponseStatus.Done), outcome)

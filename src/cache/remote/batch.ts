@@ -17,7 +17,8 @@ const SENT_BYTES = 6
 const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /**
- * The initial buffer size in bytes. Small, because a silent member can cause one batch per client.
+ * The initial buffer size of a batch in bytes. It is small because batches pile up, as many as one
+ * per client, while their receiver does not respond.
  */
 const CAPACITY = 512
 const NOBODY: Done<Outcome> = () => {}
@@ -29,8 +30,8 @@ export interface Unexecuted {
 }
 
 /**
- * The unexecuted operations of one connection on one slot. Each connection has its own queue, so
- * that one that waits for response memory delays no other.
+ * The operations of one connection on one slot that must be retried. Each connection has its own
+ * queue, so that a connection that waits for response memory does not delay other connections.
  */
 export interface SlotRetry {
   readonly slot: number
@@ -62,7 +63,10 @@ export class Batch {
   receivedMs = 0
   /** True if the batch was sent and its response was lost, so it may have been executed. */
   isLost = false
-  /** The number of operations that are answered. They are answered in order. */
+  /**
+   * The number of operations that are answered. Results arrive in order, so this is also the index
+   * of the next unanswered operation.
+   */
   answered = 0
   readonly #writer = new ByteWriter(CAPACITY)
   count = 0
@@ -181,8 +185,10 @@ export class Batch {
   }
 
   /**
-   * Returns the indices of unanswered operations that are followed by a pipelined write to the same
-   * key. They must not be resent: they would undo that write or read its value.
+   * Returns the indices of the unanswered operations that are followed in this batch by a pipelined
+   * write to the same key. These operations must not be resent, because the later write may have
+   * been executed: a resent write would undo it, and a resent read would return its value too
+   * early.
    */
   overwritten(): ReadonlySet<number> {
     const overwritten = new Set<number>()

@@ -66,8 +66,9 @@ function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
 }
 
 /**
- * A query about the slots that the receiver is primary of (see `fan-out.ts`). The receiver refuses
- * it unless its routing table has this version.
+ * A query about the slots that the receiver is primary of (see `fan-out.ts`). `primaryVersion` is
+ * the version of the receiver's routing table that the caller knows. The receiver refuses the query
+ * if its table has changed since.
  */
 export type FanOutCall<Query, Response> = Call<
   { readonly primaryVersion: number; readonly query: Query },
@@ -126,12 +127,13 @@ export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, cou
 /** Asks for the entries of all databases, starting at a cursor, from consecutive slots. */
 export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
 
-/** The size of each database. */
+/** Asks a member for the size of each database, counting only its primary slots. */
 export const SIZE = fanOut(CallKind.Size, nothing, list(u8, struct({ keys: f64, expiring: f64 })))
-/** A random key of a database. */
+/** Asks a member for a random key of one database from its primary slots. */
 export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
 /**
- * Counts the keys with a stored prefix. If `hashes` has tag hashes, a key needs one of these tags.
+ * Asks a member to count its keys that begin with `prefix`, which includes the database prefix. If
+ * `hashes` is not empty, only keys with one of these hashed tags are counted.
  */
 export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
@@ -140,15 +142,17 @@ const clocks = struct({ latest: stamp, stampMs: u48 })
 export type Clocks = ValueOf<typeof clocks>
 
 /**
- * Asks for a member's clocks before a flush or invalidation. If the request has an invalidation
- * rule, the receiver applies it at once, up to its own highest stamp.
+ * Asks for a member's clocks before a flush or invalidation. If the request includes an
+ * invalidation rule, the receiver applies the rule at once to all matching entries that it has so
+ * far.
  */
 export const CLOCK = call(CallKind.Clock, nullable(rule), clocks)
 /** Deletes the entries of a database up to a stamp. The number `DATABASES` means all databases. */
 export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
 export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
 /**
- * Invalidates tags. `latest` is the highest stamp of all members. The rules may have a later one.
+ * Invalidates tags. `latest` is the highest version stamp that any member has reported. The stamps
+ * in `rules` may be later, because they include a safety margin if a member was not reached.
  */
 export const INVALIDATE_TAGS = call(
   CallKind.InvalidateTags,
@@ -159,8 +163,9 @@ export const INVALIDATE_TAGS = call(
 /** Delivers a message to the receiver's subscribers of a channel. Returns their number. */
 export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
 /**
- * For WAIT: asks a primary how far back each replica has all writes to the slots, in ms (see
- * `wait-for-replicas.ts`). The response `null` means that the caller must find the primaries again.
+ * For WAIT: asks a primary, for each of its replicas, how many ms back that replica has all writes
+ * to the slots (see `wait-for-replicas.ts`). The response `null` means that the caller must look up
+ * the primaries again and repeat the call.
  */
 export const WAIT = call(
   CallKind.Wait,
@@ -183,9 +188,10 @@ const locked = struct({
 export type Locked = ValueOf<typeof locked>
 
 /**
- * Locks the slots of keys for the transaction `id`, and returns the entries and leases that exist.
- * Refused if the receiver is not the primary or the wait has timed out. The ID contains the name of
- * the caller, because the call may arrive through a relay.
+ * Locks the slots of `keys` for the transaction `id`, and returns the existing entries and leases
+ * of these keys. Refused if the receiver is not the primary, or if the slots stay locked for
+ * `waitMs`. `id` includes the caller's name, because the call may be relayed by a third member, and
+ * the receiver then cannot tell the caller from the connection.
  */
 export const LOCK = call(
   CallKind.Lock,
@@ -194,8 +200,10 @@ export const LOCK = call(
 )
 
 /**
- * Asks the primary to execute `commands` speculatively on a collection, after the `earlier` ones.
- * Without commands, asks for the whole value. The version is the one that `LOCK` has returned.
+ * Asks the primary to execute `commands` speculatively on a collection. The primary first replays
+ * `earlier`, the transaction's previous writes to the collection. If `commands` is empty, asks for
+ * the whole collection instead. The version fields hold the collection's version as `LOCK` returned
+ * it.
  */
 const speculationRequest = struct({
   key: block,
@@ -216,7 +224,10 @@ const speculatedCommand = struct<SpeculatedCommand>({
   effect: nullable(block),
   emptied: bool,
 })
-/** The whole value if it was requested, or the results, which may cover only the first commands. */
+/**
+ * The response for one collection. `value` is the whole collection, if that was requested.
+ * Otherwise `tried` has the results of the commands, possibly only of the first few.
+ */
 const speculationResponse = struct({ value: nullable(block), speculated: list(u32, speculatedCommand) })
 export type SpeculationResponse = ValueOf<typeof speculationResponse>
 
@@ -231,7 +242,10 @@ export const SPECULATE = call(
   reply(list(u32, speculationResponse)),
 )
 
-/** One write of a cross-slot transaction. If it has a delta, its entry has no value. */
+/**
+ * One write of a cross-slot transaction. If the write is a delta (a change to a collection),
+ * `entry` is sent without its value.
+ */
 const lockedWrite = struct({
   entry,
   event: u8,
@@ -241,8 +255,9 @@ const lockedWrite = struct({
 export type LockedWrite = ValueOf<typeof lockedWrite>
 
 /**
- * Writes entries, releases the locks, and waits `ackMs` for the replicas. Refused, without any
- * write, if the locks have ended or a collection is gone.
+ * Commits a cross-slot transaction at one primary: writes the entries, releases the locks, and
+ * waits up to `ackMs` for the replicas. Refused, without any write, if the locks have expired or a
+ * collection that a delta applies to is gone.
  */
 export const UNLOCK = call(
   CallKind.Unlock,
@@ -277,9 +292,12 @@ export const MEMBER_STATS = call(
 )
 /** Asks the receiver to leave the cluster permanently. */
 export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
-/** See `Topology.forceFailover`. */
+/**
+ * Makes the receiver force a failover of the slots that wait for an absent member. Returns the
+ * number of these slots. See `Topology.forceFailover`.
+ */
 export const FORCE_FAILOVER = call(CallKind.ForceFailover, nothing, u32)
-/** When and why the receiver has removed a stored key, as JSON. */
+/** Asks when and why the receiver has removed a stored key. The response is JSON. */
 export const REMOVAL = call<Buffer, Removal>(CallKind.Removal, rest, {
   write: (writer, removal) => writer.raw(Buffer.from(JSON.stringify(removal))),
   read: (reader) => JSON.parse(rest.read(reader).toString()),

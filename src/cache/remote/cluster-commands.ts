@@ -35,7 +35,8 @@ import { type Call, gather, MemberCalls } from './member-calls.ts'
 import { WaitForReplicas } from './wait-for-replicas.ts'
 
 /**
- * Selects the keys with a stored prefix. If `hashes` has tag hashes, a key needs one of these tags.
+ * Selects the keys that begin with `prefix`, which includes the database prefix. If `hashes` is not
+ * empty, only keys with one of these hashed tags are selected.
  */
 interface CountQuery {
   readonly prefix: Buffer
@@ -77,8 +78,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Registers the handler for a flush or an invalidation, which responds once the change is on
-   * disk. If the disk fails, it does not respond, and the caller reports this member as unreached.
+   * Registers the handler for a flush or an invalidation. The handler responds once the change is
+   * on disk. If the disk fails, no response is sent, so the caller times out and reports this
+   * member as not reached.
    */
   #handleChange<Request>(call: Call<Request, void>, change: (request: Request) => void): void {
     this.#calls.handle(call, (request, respond) => {
@@ -94,9 +96,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Counts the keys of each database. Callers that arrive during a count share the next count, or
-   * the error of the current one. Many clients send INFO when they connect, so thousands may ask
-   * during a failover.
+   * Counts the keys of each database. Only one count runs at a time, because many clients send INFO
+   * when they connect, so thousands may ask during a failover. Callers that arrive during a count
+   * all share the following count. If the running count fails, they get its error.
    */
   sizes(done: Done<Sizes>): void {
     if (this.#nextSizes === null) this.#countSizes([done])
@@ -126,7 +128,7 @@ export class ClusterCommands implements Cluster {
     })
   }
 
-  /** Flushes a database, or all for `DATABASES`. See `Cache.flush`. */
+  /** Flushes one database, or all databases if `database` equals `DATABASES`. See `Cache.flush`. */
   flush(database: number, done: Done<FlushResult>): void {
     this.#askClocks(null, done, (clocks, unreached) => {
       const stamp = withMargin(clocks)
@@ -136,8 +138,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Flushes an unsharded database synchronously. This member is the primary of all its entries, so
-   * it need not ask the others for their clocks.
+   * Flushes an unsharded database synchronously. Other flushes first ask all members for their
+   * clocks, to find the highest version to delete. Here that is unnecessary, because this member is
+   * the primary of all entries.
    */
   flushAtOnce(database: number): void {
     if (this.#context.ownership.refusesWrites) throw writesRefused()
@@ -158,9 +161,10 @@ export class ClusterCommands implements Cluster {
         this.#context.ownership.invalidate(rule)
         this.#tellOthers(INVALIDATE, rule, unreached, done)
       }
-      // If members were not reached, their clocks are unknown, and the rule needs a safety margin.
-      // Wait out the margin first: a rule in the future would push new versions here ahead of later
-      // writes on the unreached members.
+      // If some members were not reached, their clocks are unknown, so the rule's timestamp gets a
+      // safety margin. Wait until that margin has passed before applying the rule. A rule dated in
+      // the future would force new writes to take future versions, which would wrongly win over
+      // later writes on the unreached members.
       if (unreached.length === 0) invalidateUpTo(clocks.latest)
       else this.#context.clock.after(FLUSH_MARGIN_MS, () => invalidateUpTo(withMargin(clocks)))
     })
@@ -174,8 +178,9 @@ export class ClusterCommands implements Cluster {
       return
     }
     this.#askClocks(null, done, ({ latest }, unreached) => {
-      // The margin is added to the clock, not to `latest`, so that the margins of frequent
-      // invalidations do not accumulate.
+      // If some members were not reached, the rule's timestamp gets a safety margin. The margin is
+      // added to the clock, not to `latest`. `latest` may already include the margin of an earlier
+      // invalidation, so margins would accumulate.
       const aheadMs = hybrid.stampMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
       const rules = hashes.map((hash) => ({ ms, counter, hash }))
@@ -186,8 +191,9 @@ export class ClusterCommands implements Cluster {
 
   #invalidateTagsHere(latest: Stamp, rules: readonly TagRule[]): void {
     const { hybrid, store } = this.#context
-    // Advance the clock past the highest stamp of all members, without the margin, so that the
-    // rules do not hide leases that are granted later.
+    // Advance the clock past the highest stamp of all members. Otherwise a lease granted after this
+    // invalidation could get an earlier stamp, and the value computed under it would be hidden.
+    // `latest` does not include the safety margin of the rules.
     hybrid.observe(latest)
     store.invalidateTags(rules, hybrid.physicalMs())
   }
@@ -202,8 +208,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Asks all members for their clocks. Calls `next` with the highest values, and with the members
-   * that were not reached. Those may only be partitioned, and keep their entries until they return.
+   * Asks all members for their clocks. Calls `next` with the highest values, and with the names of
+   * the members that were not reached. An unreached member may only be cut off by a partition, and
+   * then keeps its entries until it reconnects.
    */
   #askClocks(
     prefix: Buffer | null,
@@ -225,7 +232,8 @@ export class ClusterCommands implements Cluster {
     const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.stampMs(), counter: 0 } as const)
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
-      // A member that did not answer counts as unreached: its entries may be newer than the stamp.
+      // Report members that did not answer as unreached. Their clocks are unknown, so they may hold
+      // entries that are newer than the resulting stamp and survive the flush or invalidation.
       next([...clocks.values()].reduce(laterClocks, own), [
         ...unreachable,
         ...names.filter((name) => !clocks.has(name)),
@@ -234,14 +242,16 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Returns this member's clocks. If `asked` is a prefix rule, stamped with the time of the
-   * request, hides its keys at once. Otherwise an EXPIRE could give an old value a version that is
-   * newer than the final rule.
+   * Returns this member's clocks. If `asked` is given, the keys with its prefix are also
+   * invalidated right away, before the final rule with the cluster's highest stamp arrives.
+   * Otherwise an EXPIRE in between could give an old value a version above the final rule, and that
+   * value would survive.
    */
   #clockHere(asked: InvalidationRule | null): Clocks {
     const { ownership, hybrid } = this.#context
     const latest = this.#latest()
-    // Ignore a late request: it would hide values written after the client has got its response.
+    // Do not invalidate if the request arrives after its timeout. The client may already have its
+    // response, and values that it has written since would be hidden.
     if (asked !== null && hybrid.stampMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
     return { latest, stampMs: hybrid.settled ? hybrid.stampMs() : 0 }
   }
@@ -282,11 +292,12 @@ export class ClusterCommands implements Cluster {
     // Copy the bytes for other members, because the caller may reuse them before a retry.
     const request =
       names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
-    // Long enough for a member that starts to open its connections, and for a failover.
+    // Keep trying for `forwardTimeoutMs`. That is long enough for a starting member to open its
+    // connections, and for a failed member to be declared dead.
     const untilMs = clock.now() + forwardTimeoutMs
     const tell = (name: string, told: (untold: string | null) => void): void => {
-      // Wait a moment for a failed member: if it is leaving, its connection can close before gossip
-      // reports that.
+      // After a failed call, pause before the next step instead of failing at once. The receiver
+      // may be leaving the cluster, and its connection can close before gossip reports that.
       const later = (next: () => void): void => {
         if (untilMs - clock.now() <= PUBLISH_RETRY_MS || !ownership.otherMembers().includes(name)) told(name)
         else clock.after(PUBLISH_RETRY_MS, next)
@@ -295,7 +306,8 @@ export class ClusterCommands implements Cluster {
       this.#calls.call(name, PUBLISH, request, Math.max(1, untilMs - clock.now()), (failure, count) => {
         receivers += count ?? 0
         if (failure === null) told(null)
-        // Resend only if the message has certainly not been sent, so that nobody gets it twice.
+        // Resend only if the first attempt was certainly not sent, so that no subscriber gets the
+        // message twice.
         else if (failure === 'unreachable' || failure === 'busy') later(() => tell(name, told))
         else awaitLeave()
       })
@@ -316,7 +328,8 @@ export class ClusterCommands implements Cluster {
       this.#calls.call(name, call, question, Math.max(1, untilMs - clock.now()), (failure, response) => {
         if (failure === null) responses.push(response as R)
         if (failure === null || !this.others.includes(name)) asked(false)
-        // Retry: a member's connection can open later, and close earlier, than gossip reports.
+        // Retry after a pause. Gossip can list a member as alive before its connection has opened,
+        // or after its connection has closed.
         else if (untilMs - clock.now() > PUBLISH_RETRY_MS) clock.after(PUBLISH_RETRY_MS, () => ask(name, asked))
         else asked(true)
       })
@@ -383,8 +396,9 @@ export class ClusterCommands implements Cluster {
     const clock = this.#context.hybrid.current()
     const { rules, highestStamp } = this.#context.store
     const latest = compareStamps(clock, highestStamp) > 0 ? clock : highestStamp
-    // If a rule is ahead of the clock, later writes are stamped within the rule's millisecond. So
-    // cover that whole millisecond.
+    // If an invalidation rule is ahead of the clock, writes after that rule get the rule's
+    // millisecond with higher counters. Return the last stamp of that millisecond, so that these
+    // writes are covered too.
     return compareStamps(latest, rules.highest) > 0 ? latest : { ms: rules.highest.ms, counter: MAX_COUNTER }
   }
 
@@ -443,7 +457,9 @@ export class ClusterCommands implements Cluster {
   }
 }
 
-/** Returns the member that has the key with this index, if the keys of all members are numbered. */
+/**
+ * Returns the member that holds key number `index`, counting the keys of all members in sequence.
+ */
 function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index: number): string | null {
   let below = 0
   for (const { name, response } of sizes) {
@@ -477,8 +493,9 @@ function laterClocks(one: Clocks, other: Clocks): Clocks {
 }
 
 /**
- * A stamp above `latest`, and `FLUSH_MARGIN_MS` ahead of the fastest clock. `latest` may have the
- * margin of an earlier command, which must not count twice.
+ * Returns the stamp for a flush or invalidation: above `latest`, and at least `FLUSH_MARGIN_MS`
+ * ahead of the fastest clock. The margin is not added to `latest`, because `latest` may already
+ * include the margin of an earlier flush.
  */
 function withMargin({ latest, stampMs }: Clocks): Stamp {
   return { ms: Math.max(latest.ms + 1, stampMs + FLUSH_MARGIN_MS), counter: 0 }

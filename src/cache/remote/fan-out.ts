@@ -29,7 +29,8 @@ interface FanOutPlan {
 export interface Question<Query, Response> {
   readonly call: FanOutCall<Query, Response>
   /**
-   * Computes this member's response, immediately or later. `refused` makes the caller ask again.
+   * Computes this member's response, synchronously or later. If it passes `refused` to `done`, the
+   * asking member repeats the question.
    */
   readonly response: (query: Query, done: (response: Response | 'refused') => void) => void
 }
@@ -67,8 +68,9 @@ export class FanOut {
   }
 
   /**
-   * Returns the members to ask, or `null` while a slot has no primary or a routing table is
-   * missing. A plan is cached until routes change, and a `null` result for at most `REPLAN_MS`.
+   * Returns the plan: the members to ask. Returns `null` while a slot has no primary or a member's
+   * routing table is missing. A plan is cached until routes change. A `null` result is cached for
+   * at most `REPLAN_MS`.
    */
   #makePlan(): FanOutPlan | null {
     const { routeVersion, primaryVersion } = this.#context.ownership
@@ -95,9 +97,10 @@ export class FanOut {
   }
 
   /**
-   * Asks every primary that `isAsked` accepts, and returns their responses. If a member refuses or
-   * fails, asks all again with a new plan, until the timeout. Can call back synchronously if this
-   * member has all slots. `isAsked` gets `null` for this member.
+   * Asks every primary for which `isAsked` is true, and returns their responses. `isAsked` gets the
+   * primary's name, or `null` for this member. If a member refuses or fails, the primaries are
+   * looked up and asked again, until the timeout. `done` can be called synchronously if this member
+   * has all slots.
    */
   ask<Query, Response>(
     question: Question<Query, Response>,
@@ -137,8 +140,9 @@ export class FanOut {
   }
 
   /**
-   * Answers a question here. Refuses if this member is fenced, or if its primary slots differ from
-   * `primaryVersion` before or after the response is computed.
+   * Answers a question on this member. Refuses if this member is fenced, or if its set of primary
+   * slots no longer has the version `primaryVersion`. Both are checked before and after the
+   * response is computed.
    */
   #respondHere<Query, Response>(
     question: Question<Query, Response>,

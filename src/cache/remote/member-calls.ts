@@ -55,8 +55,8 @@ export class MemberCalls {
 }
 
 /**
- * Starts a task for each item. Calls `done` with the results in the order of their arrival, during
- * this call if no task has to wait.
+ * Starts a task for each item. When all have finished, calls `done` with their results in order of
+ * completion. If all tasks finish synchronously, `done` is called synchronously too.
  */
 export function gather<Item, Result>(
   items: readonly Item[],

@@ -30,7 +30,8 @@ const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
 const HAS_MAX_STALE = 128
 /**
- * A bit in the encoded flags: a size limit for the result follows. Default: `SMALL_RESULT_BYTES`.
+ * A bit in the encoded flags, set if the message includes a size limit for the result. Without this
+ * bit, the limit is `SMALL_RESULT_BYTES`.
  */
 const HAS_ROOM = 0x8000
 /**
@@ -66,12 +67,16 @@ export interface DecodedRequest {
   /** The result of `HybridClock.sentMs` at the sender. */
   readonly sentMs: number
   /**
-   * The primary's count of large result bytes that the sender last heard of. See `ResponseWindow`.
+   * For flow control: how many bytes of large results the primary had sent to the requesting
+   * member, as last reported to that member. See `ResponseWindow`.
    */
   readonly heardBytes: number
   readonly kind: CallKind
   readonly slot: number
-  /** How long the sender waits for the response. The request must not be started any later. */
+  /**
+   * How long the sender waits for the response. The receiver must not start the request after this
+   * time.
+   */
   readonly timeoutMs: number
   /** The keys and values of these operations point into the message, and are not copied. */
   readonly operations: readonly Operation[]
@@ -88,7 +93,8 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
 }
 
 /**
- * Whether the condition compares a version. If not, messages carry `origin` in the version field.
+ * Whether the condition compares a version. If not, the version field of the message is unused, and
+ * carries the operation's `origin` instead.
  */
 function namesVersion(condition: Condition): boolean {
   return (
@@ -100,8 +106,9 @@ function namesVersion(condition: Condition): boolean {
 }
 
 /**
- * Returns the one numeric argument that this kind of operation has. These arguments share a field
- * in messages, which is omitted for 0.
+ * Returns the numeric argument of an operation, such as the offset of SETRANGE. No operation has
+ * more than one, so messages use a single field for all of them. That field is omitted if the
+ * argument is 0.
  */
 function argumentOf(operation: Operation): number {
   switch (operation.code) {
@@ -171,7 +178,8 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
   if (hasRoom) writer.u32(operation.maxResultBytes)
   if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
   if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
-  // Clamping is harmless: a SETRANGE offset of this size is beyond the largest value anyway.
+  // Clamp the argument to 32 bits. That is harmless: only a SETRANGE offset can be larger, and the
+  // clamped offset still exceeds the maximum value size.
   if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
   if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
   if ((present & HAS_FIRST_SENT) !== 0) writer.u48(operation.firstSentMs)
@@ -214,7 +222,8 @@ function putLength(buffer: Buffer, at: number, length: number): number {
 
 /** Decodes into `operation`, whose key and value then point into the reader's buffer. */
 export function readOperation(reader: ByteReader, operation: Operation): Operation {
-  // An unknown code is refused later, and an unknown condition is never met.
+  // The code and the condition are not validated here. An unknown code is refused before execution,
+  // and an unknown condition is never met.
   operation.reset(reader.u8() as Op)
   const present = reader.u8()
   operation.kind = Math.min(reader.u8(), ValueKind.Stream) as ValueKind
@@ -262,8 +271,9 @@ const REQUIREMENT_MET = 128
 const NOT_TRACKED = -1
 
 /**
- * Encodes an outcome. It follows `ResponseStatus.Done` in the response to an operation, and each
- * index in the response to a transaction.
+ * Encodes an outcome. The response to a single operation has one outcome, after the byte
+ * `ResponseStatus.Done`. The response to a transaction has one for each executed operation, after
+ * that operation's index.
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, count, requirementMet, usage, token, writer: author } = outcome
@@ -328,23 +338,31 @@ export const ResponseStatus = codes('ResponseStatus', {
   /** In a batch: a GET has found an entry, which follows in a short form. */
   Value: 1,
   /**
-   * Not executed: the receiver is not primary of the slot, or a fan-out used an outdated routing
-   * table. For an operation, the term that the receiver knows follows.
+   * Not executed: the receiver is not the primary of the slot, or a fan-out query was based on an
+   * outdated routing table. In the response to an operation, this byte is followed by the slot's
+   * term as the receiver knows it.
    */
   Refused: 2,
   /** Not executed: the code and message of an error follow. */
   Error: 3,
   /** In a batch: not executed, and must be sent as a single request. */
   RetrySingle: 4,
-  /** Not executed: the sender must first reserve memory for the result, whose u32 size follows. */
+  /**
+   * Not executed: the sender must first reserve response memory. The size of the result follows as
+   * a u32.
+   */
   NoRoom: 5,
   /**
-   * Not executed: too many large results are in flight. The u48 count of `ResponseWindow` follows.
+   * Not executed: too many large results are in flight to the sender. A u48 follows: the total
+   * bytes of large results sent to it so far (see `ResponseWindow`).
    */
   WindowFull: 6,
 })
 
-/** After `ResponseStatus.Refused` for an operation: the term of the slot, as far as it is known. */
+/**
+ * The layout of the slot's term as the refusing member knows it, or `null`. It follows
+ * `ResponseStatus.Refused` in the response to an operation.
+ */
 export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
 
 export function writeError(writer: ByteWriter, error: CacheError): ByteWriter {
@@ -364,7 +382,8 @@ export const TIMING_BYTES = 12
 const MAX_PHASE_US = 0xffffffff
 
 /**
- * Appends to the response to a single request how long each phase took at the primary.
+ * Appends the duration of each phase at the primary to a response. Only requests that were
+ * forwarded alone, not in a batch, get these durations.
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate
  */

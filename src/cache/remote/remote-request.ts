@@ -39,19 +39,21 @@ export type Respond = (response: Buffer) => void
 /** A request that can be executed here. */
 export interface Request {
   readonly slot: number
-  /** The memory that the request holds while it waits, for the limit of the queue. */
+  /**
+   * The bytes that the request holds while it waits. They count toward the queue's memory limit.
+   */
   readonly bytes: number
   readonly timing: Timing | null
   /**
-   * Executes the request here and answers it immediately, or after the acknowledgement, at the
-   * latest after `confirmMs`.
+   * Executes the request on this member. Responds immediately, or once replicas have acknowledged
+   * its writes, but at the latest after `confirmMs`.
    */
   execute(confirmMs: number): void
   /** Ends the request with an error instead of executing it. */
   fail(error: CacheError): void
 }
 
-/** A request of a client of this member, which other members can execute too. */
+/** A request from one of this member's clients, which can be forwarded to another member. */
 export interface RemoteRequest extends Request {
   /** The kind of the call to another member. */
   readonly kind: CallKind
@@ -65,13 +67,14 @@ export interface RemoteRequest extends Request {
   /** Called before a retry, when memory has been reserved for a result of this size. */
   madeRoom?(bytes: number): void
   /**
-   * A write was sent and its response lost. Later errors must not claim that it was not executed.
+   * True once a write was sent and its response was lost. A later error must then not claim that
+   * the write was not executed.
    */
   possiblyApplied: boolean
   /**
-   * Encodes the request. `patienceMs` is its remaining time. `sentMs` comes from
-   * `HybridClock.sentMs`, and `heardBytes` from `ResponseWindow`. May return a view of `writer`,
-   * which must be empty.
+   * Encodes the request for forwarding. `patienceMs` is the time until its deadline, and `sentMs`
+   * is the time of sending. `heardBytes` is the flow-control count that the receiver last reported
+   * (see `ResponseWindow`). The result may be a view of `writer`, which must be empty.
    */
   encode(patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter): Buffer
   /** Called if the response to the message that was sent at `sentMs` is lost. */
@@ -140,8 +143,9 @@ export function transactionRequest(
   const parts = partsOf(CallKind.Transaction, list, slot)
   const finish: Finished = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
   const request: RemoteRequest = Object.assign(parts, {
-    // Idempotent operations in a row are not always idempotent together: a repeated read or
-    // requirement would see later writes, and a repeated DELETE finds nothing.
+    // A transaction with writes may be resent only if it consists of idempotent SETs. In a second
+    // execution, a read or a condition would see the writes of the first execution, and a DELETE
+    // would find nothing.
     isIdempotent: !parts.writes || list.every((operation) => operation.code === Op.Set && isIdempotent(operation)),
     execute: (confirmMs: number) => executor.runAll(list, slot, confirmMs, each, finish),
     onResponse: (reader: ByteReader) => {
@@ -226,8 +230,8 @@ export function errorAfterFailure(
 }
 
 /**
- * Wraps `done` of an operation that is sent again after its response was lost. The operation may
- * have been executed the first time, and no later error may deny that.
+ * Wraps the callback of an operation that is resent because its response was lost. The first
+ * attempt may have been executed, so any error that says "not executed" becomes `OUTCOME_UNKNOWN`.
  */
 export function possiblyApplied(code: Op, done: Done<Outcome>): Done<Outcome> {
   return (error, outcome) => {
@@ -253,7 +257,10 @@ function doubted(error: CacheError): CacheError {
   return new CacheError('OUTCOME_UNKNOWN', 'the response was lost: the write may have been executed', { cause: error })
 }
 
-/** The keys of an operation, as views. */
+/**
+ * Returns the key of an operation, and for RENAME and COPY also the target key, without copying
+ * them.
+ */
 export function keysOf({ code, key, keyStart, keyEnd, value, valueStart, valueEnd }: Operation): Buffer[] {
   const first = key.subarray(keyStart, keyEnd)
   return operationRow(code)?.twoKeys === true ? [first, value.subarray(valueStart, valueEnd)] : [first]

@@ -45,8 +45,8 @@ import { SendWindows } from './send-window.ts'
 interface Pending {
   readonly request: Request
   /**
-   * `request` again, if it may be forwarded. `null` for a request that another member has
-   * forwarded, which is executed here or refused.
+   * The same object as `request` if the request may be forwarded. `null` if it came from another
+   * member: such a request is executed here or refused, and never forwarded again.
    */
   readonly remote: RemoteRequest | null
   readonly deadlineMs: number
@@ -63,7 +63,10 @@ interface Waiting {
   readonly list: Pending[]
   /** The earliest deadline of the requests in `list`, by `Clock.now`. */
   endMs: number
-  /** Whether `list` has requests of other members, which can only be executed locally. */
+  /**
+   * Whether `list` includes requests that other members have forwarded. These are never forwarded
+   * again.
+   */
   local: boolean
 }
 
@@ -106,18 +109,23 @@ export class RequestRouter {
           this.#serve(from.name, decodeRequest(kind, kept(body)), respond)
           return
         }
-        // Copy a large message to a pooled buffer. If it waited, only a major GC would free it.
+        // Copy a large message to a pooled buffer. If the request has to wait, an ordinary buffer
+        // would reach V8's old generation, where only a major garbage collection frees it.
         const copy = buffers.take(body.length)
         this.#serve(from.name, decodeRequest(kind, copy.subarray(0, body.copy(copy))), (response) => {
           respond(response)
-          // The executor may still read the request after it has responded.
+          // Release the buffer later, because the executor may still read the request after
+          // responding.
           context.clock.soon(() => buffers.release(copy))
         })
       })
     }
   }
 
-  /** The request for one operation, which must own its bytes. */
+  /**
+   * Builds the request for one operation. The operation's key and value must stay valid until the
+   * request has ended, so callers pass a copy.
+   */
   requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     const request = operationRequest(operation, slot, this.#executor, (error, outcome) => {
       if (error instanceof NoRoomError) {
@@ -154,8 +162,8 @@ export class RequestRouter {
   }
 
   /**
-   * Executes a request at the primary of its slot, during this call if that is here. A request
-   * that was part of a batch keeps its deadline.
+   * Executes a request at the primary of its slot, synchronously if that is this member. For a
+   * request that is retried after a failed batch, the caller passes the batch's deadline.
    */
   run(request: RemoteRequest, deadlineMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs): void {
     this.#attempt(pendingOf(request, request, deadlineMs))
@@ -249,8 +257,9 @@ export class RequestRouter {
   }
 
   #executeNow({ request, remote, deadlineMs, waited }: Pending): void {
-    // Queued transactions and scripts have reserved no response memory. Check it again, or all
-    // would produce their results at once when their slot becomes available.
+    // A transaction or script that has waited in the queue holds no response memory, so it must
+    // reserve some now. Otherwise all queued requests would produce their results at once when
+    // their slot becomes available, and could exceed the memory limit of clients.
     if (waited && remote !== null && remote.kind !== CallKind.Operation && remote.room?.take(UNKNOWN_BYTES) === false) {
       this.runWithRoom(remote, UNKNOWN_BYTES)
       return
@@ -288,8 +297,9 @@ export class RequestRouter {
       if (left && request.writes) this.#replicaReads.written(request.slot)
       if (body !== null) this.#answered(pending, request, body, name, heardBytes)
       else this.#failed(pending, request, failure, name)
-      // Leave the window last: a malformed response throws above, and this callback is then called
-      // again with the failure `lost`.
+      // Release the request's share of the send window last. If the response is malformed, the code
+      // above throws, and this callback is called again with the failure `lost`. An earlier release
+      // would then happen twice.
       this.#windows.leave(name, request.bytes)
     })
     writer.recycle()
@@ -320,8 +330,8 @@ export class RequestRouter {
 
   #refused(pending: Pending, term: Term | null): void {
     if (term !== null) this.#context.ownership.adoptTerms(new Map([[term, SlotSet.of([pending.request.slot])]]))
-    // Retry soon: the route may have changed while the request was in flight, and then no further
-    // event would wake it.
+    // Retry without waiting for a route change. The route may have changed while the request was in
+    // flight, and then no further change would trigger a retry.
     if (term !== null && !pending.waited) this.#wakeSoon()
     this.#enqueue(pending)
   }
@@ -340,8 +350,9 @@ export class RequestRouter {
     } else if (response === ResponseStatus.WindowFull) {
       const sentBytes = reader.u48()
       this.responseWindow(name).heardBytes = sentBytes
-      // An unchanged count means that the earlier results still wait for a replica or the disk.
-      // Retry after a pause then, and otherwise as soon as there is response memory.
+      // The primary refused because too many large results are outstanding. If it has sent none
+      // since its last report, they still wait for a replica or the disk, so retry after a pause.
+      // Otherwise retry as soon as there is response memory.
       if (sentBytes === heardBytes) this.#enqueue(pending)
       else this.runWithRoom(request, UNKNOWN_BYTES)
     } else {
@@ -402,7 +413,8 @@ export class RequestRouter {
    * request fails.
    */
   serve(request: Request, timeoutMs: number): void {
-    // After a suspension, the request may be outdated. The sender repeats it if its client waits.
+    // This process was just suspended, so the request may be old, and could overwrite a newer
+    // write. Refuse it. The sender repeats the request if its client is still waiting.
     if (this.#context.ownership.wasPaused) {
       request.fail(new CacheError('TRY_AGAIN', 'this member was paused'))
       return
@@ -426,8 +438,8 @@ export class RequestRouter {
 }
 
 /**
- * Copies a body that is a small part of its buffer, so that a waiting request does not keep the
- * whole buffer alive.
+ * Copies a message body that fills at most half of its underlying buffer. Otherwise a waiting
+ * request would keep the whole buffer from being garbage collected.
  */
 function kept(body: Buffer): Buffer {
   return 2 * body.length > body.buffer.byteLength ? body : Buffer.from(body)

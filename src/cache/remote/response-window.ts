@@ -11,12 +11,19 @@
 import { RESPONSE_WINDOW_BYTES } from '../options.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
 
-/** The state of the window between this member and one other member, for both directions. */
+/**
+ * The flow-control counters for large results between this member and one other member, in both
+ * directions.
+ */
 export class ResponseWindow {
-  /** As the sender of requests: the primary's `sentBytes` in its last refusal. */
+  /**
+   * Used when this member forwards requests: how many bytes of large results the other member had
+   * sent here, according to its last refusal. Requests carry this count as an acknowledgement.
+   */
   heardBytes = 0
   /**
-   * As the primary: the total bytes of the large results that were produced, and that were sent.
+   * Used when this member is the primary: the total bytes of the large results that it has produced
+   * for the other member, and how many of these bytes it has sent.
    */
   #producedBytes = 0
   #sentBytes = 0
@@ -29,22 +36,20 @@ export class ResponseWindow {
   }
 
   /**
-   * Whether a request whose sender has heard of `heardBytes` may be executed. A count above
-   * `sentBytes` stems from an earlier process of this member, and is refused.
+   * Whether a forwarded request may be executed. `heardBytes` is the number of result bytes that
+   * its sender has acknowledged, and the unacknowledged rest must be below `RESPONSE_WINDOW_BYTES`.
+   * A count above `sentBytes` dates from before a restart of this member, and is refused too.
    */
   admits(heardBytes: number): boolean {
     return heardBytes <= this.#sentBytes && this.#producedBytes - heardBytes < RESPONSE_WINDOW_BYTES
   }
 
-  /**
-   * Records that the results of a request have grown from `before` to `bytes`. They are not sent
-   * yet.
-   */
+  /** Records that the unsent results of a request have grown from `before` bytes to `bytes`. */
   produced(before: number, bytes: number): void {
     this.#producedBytes += counted(bytes) - counted(before)
   }
 
-  /** Records that the response to a request was sent, whose results had a size of `bytes`. */
+  /** Records that a response was sent. `bytes` is the size of its results. */
   sent(bytes: number): void {
     this.#sentBytes += counted(bytes)
   }

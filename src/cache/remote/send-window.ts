@@ -17,7 +17,10 @@ interface Window {
 }
 
 export class SendWindows {
-  /** The windows by member name. A window exists only while a large request is in flight. */
+  /**
+   * The large requests in flight, by receiving member. A member has an entry only while there are
+   * any.
+   */
   readonly #windows = new Map<string, Window>()
   readonly #clock: Clock
 
@@ -40,8 +43,9 @@ export class SendWindows {
   }
 
   /**
-   * Frees a request's part of the window at the end of the turn. The delay avoids recursion,
-   * because a retried request may fail and call `leave` synchronously.
+   * Subtracts a finished request from the bytes in flight, which lets waiting requests be sent.
+   * This is deferred to avoid recursion, because a waiting request may fail and call `leave`
+   * synchronously.
    */
   leave(name: string, bytes: number): void {
     if (bytes >= MAKE_ROOM_BYTES) this.#clock.soon(() => this.#release(name, bytes))

@@ -2,9 +2,10 @@
  * The command WAIT: counts the replicas that have the writes of a connection.
  *
  * The primary of each slot says for how long each replica has received all writes: its span. A
- * replica counts if its span reaches back to the first write. So a temporary replica counts for new
- * writes. Members compare durations, not times, and the caller measures the age of the write when
- * the response has arrived, so a delay can only lower the number.
+ * replica counts if its span reaches back to the first write. So a temporary replica counts too,
+ * for writes that are newer than the start of its span. Members compare durations, not times, and
+ * the caller measures the age of the write when the response has arrived, so a delay can only lower
+ * the number.
  *
  * A transfer keeps all writes, so the new primary is asked. After a failover they may be lost, and
  * the number is 0.
@@ -32,8 +33,8 @@ interface Question {
 }
 
 /**
- * Gets, for each replica, how far back it has all writes, in ms. Gets `null` if the member is not
- * the primary of all slots, or did not respond.
+ * A callback that gets one duration per replica: how many ms back that replica has all writes. It
+ * gets `null` if the asked member is not the primary of all slots, or did not respond.
  */
 type SpansDone = (spansMs: readonly number[] | null) => void
 
@@ -46,13 +47,17 @@ export class WaitForReplicas {
     this.#context = context
     this.#calls = new MemberCalls(context.calls)
     this.#calls.handle(WAIT, ({ generation, ...question }, respond) => {
-      // Refuse if the primary has restarted without the caller's knowledge: the writes may be lost.
+      // Refuse if the caller expects another generation of this primary. The primary has then
+      // restarted without the caller's knowledge, and may have lost the writes.
       if (question.slots.some((slot) => (ownership.term(slot)?.generation ?? 0) !== generation)) respond(null)
       else this.#spansHere({ ...question, timeoutMs: Math.min(question.timeoutMs, MAX_CONFIRM_MS) }, respond)
     })
   }
 
-  /** See `Cluster.confirm`. */
+  /**
+   * Implements WAIT: counts the replicas that have all writes since `sinceMs`. See
+   * `Cluster.confirm`.
+   */
   count(slots: Iterable<number>, sinceMs: number, wanted: number, timeoutMs: number, done: (n: number) => void): void {
     this.#count([...slots], { sinceMs, wanted, deadlineMs: this.#context.clock.now() + timeoutMs }, done)
   }
@@ -73,7 +78,8 @@ export class WaitForReplicas {
   }
 
   /**
-   * Asks one primary. If too few replicas have the writes and time is left, starts the count again.
+   * Asks one primary how many of its replicas have the writes. If they are too few and time is
+   * left, starts the whole count for these slots again after a pause.
    */
   #countAt(route: string | null, slots: readonly number[], wait: Wait, done: (replicas: number) => void): void {
     const { clock, ownership } = this.#context
@@ -103,7 +109,8 @@ export class WaitForReplicas {
       return
     }
     ownership.replicaSpans(slots, wanted, ageMs, timeoutMs, (spansMs) => {
-      // Cut each span off at the last failover, which the caller may not know of yet.
+      // Do not claim that a replica has writes from before the last failover. They may have been
+      // lost, and the caller may not know of the failover yet.
       const failedOverMs = slots.reduce((ms, slot) => Math.max(ms, ownership.failedOverMs(slot)), -Infinity)
       done(spansMs?.map((spanMs) => Math.min(spanMs, clock.now() - failedOverMs)) ?? null)
     })

@@ -29,14 +29,20 @@ interface Selection {
    * slots of this member.
    */
   readonly database: number | null
-  /** The page ends with the slot in which it reaches this number of entries. */
+  /**
+   * The page is complete once it has this many entries. The slot in progress is still finished
+   * first.
+   */
   readonly count: number
   /** A slot with more entries or bytes than this is split over several pages. */
   readonly wholeSlotEntries: number
   readonly wholeSlotBytes: number
 }
 
-/** The selection for exports. Its limits for one slot keep other requests waiting about 10 ms. */
+/**
+ * The settings for the pages of an export. A slot within these limits is read in one go, which
+ * blocks other requests for up to about 10 ms.
+ */
 const EXPORTED: Selection = { database: null, count: 1000, wholeSlotEntries: 10_000, wholeSlotBytes: 8 * 1024 * 1024 }
 
 interface Found {
@@ -47,7 +53,10 @@ interface Found {
 /** Calls `each` with entries of one slot, in any order. An entry is valid during the call. */
 type Candidates = (each: (position: number, entry: Entry) => void) => void
 
-/** One member's part of a page: the keys of its primary slots before the cursor `end`. */
+/**
+ * One member's part of a page: the keys that it found in its primary slots, up to but excluding the
+ * cursor `end`.
+ */
 interface MemberPage {
   readonly found: readonly Found[]
   readonly end: number
@@ -153,8 +162,8 @@ export class CursorScan {
   }
 
   /**
-   * Builds a page from up to `parts` positions of a large slot. The keys come from the scan buffer,
-   * and their current entries from the store.
+   * Builds a page from a slot that is too large for one page, covering up to `parts` cursor
+   * positions. The keys come from the scan buffer, and their current entries from the store.
    */
   #part(
     slot: number,
@@ -198,9 +207,10 @@ export class CursorScan {
 }
 
 /**
- * Finds how many candidates fit into `wholeSlotBytes`. Returns the position before which they fit,
- * at most `end`, and their size. Keys of the same position stay together, and the first position
- * always fits. No value is read, so entries that are left for later pages cost little.
+ * Decides where a page must end so that its entries from one slot fit into `wholeSlotBytes`.
+ * Returns that cursor position, at most `end`, and the size of the entries before it. Keys with the
+ * same position are never split, and the first position is included even if it is too large. No
+ * value is copied, so entries that are left for later pages cost little.
  */
 function fitting(
   candidates: Candidates,

@@ -4,7 +4,7 @@
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 
-/** Number of positions in one slot. */
+/** The number of cursor positions in one slot. */
 export const CURSORS_PER_SLOT = 4096
 /** The cursor after the last position of the last slot. */
 export const END = SLOT_COUNT * CURSORS_PER_SLOT
@@ -19,7 +19,7 @@ export function slotOfCursor(position: number): number {
 export function cursorOf(slot: number, key: Buffer, start: number, end: number): number {
   let hash = 0x811c9dc5
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193)
-  // The top bits of a short key's hash need another mixing step.
+  // Mix the hash once more. For short keys, FNV-1a distributes the top bits poorly.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
   return slot * CURSORS_PER_SLOT + (hash >>> 20)
 }

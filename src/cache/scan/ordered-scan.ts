@@ -98,7 +98,10 @@ export class OrderedScan {
   }
 }
 
-/** Merges the parts of the members in key order, up to the key that all members have reached. */
+/**
+ * Merges the members' parts of a page in key order. The page ends at the lowest key at which any
+ * member stopped, because that member may have more keys after it.
+ */
 function merge(parts: readonly PartialPage[]): PartialPage {
   const ends = parts.flatMap((part) => part.scannedTo ?? [])
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null

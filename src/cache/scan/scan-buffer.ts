@@ -22,11 +22,14 @@ import { CURSORS_PER_SLOT, cursorOf, slotOfCursor } from './cursor.ts'
 
 /** An unused buffer is dropped after this time. */
 const IDLE_MS = 30_000
-/** Limit for pages that wait for a buffer. One buffer is built at a time. */
+/**
+ * Limit for the page requests that wait for a scan buffer. They queue because only one buffer is
+ * built at a time.
+ */
 const MAX_WAITING = 64
 /**
- * Each turn examines `SCANNED_PER_TURN` entries of a slot, or more if the slot would otherwise take
- * over `MAX_TURNS` turns.
+ * While a buffer is built, each event-loop turn examines `SCANNED_PER_TURN` entries of the slot. A
+ * turn examines more if the slot would otherwise take more than `MAX_TURNS` turns.
  */
 export const SCANNED_PER_TURN = 2000
 const MAX_TURNS = 1000
@@ -50,12 +53,16 @@ export class ScanBuffer {
   readonly #context: Context
   /** The buffers by slot and database, oldest first. */
   readonly #kept = new Map<string, BufferedRange>()
-  /** The version of this member's primary slots when the buffers were built. */
+  /**
+   * The version of this member's set of primary slots when the buffers were built. The buffers are
+   * dropped when it changes.
+   */
   #primaryVersion: number | null = null
   readonly #waiting: Waiting[] = []
   /**
-   * The slot whose buffer is being built, or `null`. If `#isOutdated`, that buffer serves only the
-   * page that asked for it, and is not kept.
+   * The slot whose buffer is being built, or `null`. `#isOutdated` is set if `invalidate` was
+   * called for that slot meanwhile. The new buffer then serves only the page that requested it, and
+   * is not kept.
    */
   #looking: number | null = null
   #isOutdated = false
@@ -70,9 +77,10 @@ export class ScanBuffer {
   }
 
   /**
-   * Passes `done` the keys of up to `parts` cursor positions, starting at `from`, including expired
-   * keys. Calls back synchronously if the keys are buffered, else after the slot was examined.
-   * Passes `null` if the slots of this member have changed or too many pages wait.
+   * Passes to `done` the keys at up to `parts` cursor positions, starting at `from`. Expired keys
+   * are included. `done` is called synchronously if the keys are buffered, and otherwise after the
+   * slot has been read. `done` gets `null` if this member's primary slots have changed, or if too
+   * many pages are waiting.
    */
   take(from: number, parts: number, database: number | null, done: TakenDone): void {
     this.#forgetOld()
@@ -88,8 +96,9 @@ export class ScanBuffer {
   }
 
   /**
-   * Drops the buffers of a slot. Called when a scan has entered the slot without a buffer, because
-   * an older buffer could lack keys that this scan must return.
+   * Drops the buffers of a slot. Called when a scan has read the first page of the slot directly
+   * from the store. Its next pages must not use a buffer that is older than the scan, because that
+   * buffer could lack newer keys.
    */
   invalidate(slot: number): void {
     for (const [id, { from }] of this.#kept) if (slotOfCursor(from) === slot) this.#kept.delete(id)
@@ -111,7 +120,8 @@ export class ScanBuffer {
   }
 
   /**
-   * Builds a buffer: scans the whole slot over several turns, and keeps as many positions as fit.
+   * Builds a buffer: reads the whole slot over several event-loop turns, and keeps the keys of as
+   * many cursor positions, starting at `from`, as the buffer's limits allow.
    */
   #look({ from, parts, database, done }: Waiting): void {
     const { primaryVersion } = this.#context.ownership
@@ -175,7 +185,10 @@ export function keysOf(store: Context['store'], slot: number, database: number |
   return database === null ? store.slotEntries(slot) : store.slotLive(slot, database)
 }
 
-/** The keys of a range of positions in one slot. The range shrinks if there are too many keys. */
+/**
+ * The buffered keys for a range of cursor positions in one slot. If there are too many keys, the
+ * upper half of the range is dropped.
+ */
 class BufferedRange {
   readonly from: number
   to: number

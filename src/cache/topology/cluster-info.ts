@@ -20,12 +20,13 @@ export interface ClusterInfo {
   zones(): Zones
 
   /**
-   * Returns a function that lists the copies of a slot, without its primary, in preference order.
-   * Valid for one turn of the event loop. Equal elements are the same object.
+   * Returns a function that lists the replicas of a slot in order of preference. The function is
+   * valid for one turn of the event loop. Equal `CopyInfo` values are the same object, so callers
+   * can compare them with `===`.
    */
   copies(): (slot: number) => readonly CopyInfo[]
 
-  /** Whether this member's copy of the slot is in sync, or it is primary. */
+  /** Whether this member is the slot's primary, or has an in-sync replica of the slot. */
   isInSync(slot: number): boolean
 
   /** Whether this member has transferred the slot, and the new owner has not confirmed that yet. */
@@ -40,12 +41,18 @@ export interface ClusterInfo {
 
   join(address: string): JoinResult
 
-  /** Removes a registered seed. Returns false if there was none. */
+  /**
+   * Removes an address that `join` has added to the seeds. Returns false if the address was not
+   * there.
+   */
   removeSeed(address: string): boolean
 
   /** Makes this member leave the cluster permanently. */
   decommission(): void
 
-  /** `Topology.forceFailover` for this member alone. */
+  /**
+   * Forces a failover on this member only, without telling the others. See
+   * `Topology.forceFailover`.
+   */
   forceFailover(): number
 }

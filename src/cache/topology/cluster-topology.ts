@@ -86,7 +86,8 @@ export class ClusterTopology implements Topology {
 
   ownerFor(slot: number): 'here' | string | null {
     if (this.#context.ownership.executes(slot)) return 'here'
-    // Do not redirect during a transfer: the new owner would send the client back until it accepts.
+    // Do not redirect clients during a slot transfer. Until the new owner has accepted the slot, it
+    // would redirect them back here.
     if (this.#clusterInfo.isMigrating(slot)) return null
     const route = this.#context.ownership.route(slot)
     if (route === null || route === 'here') return route
@@ -135,7 +136,8 @@ export class ClusterTopology implements Topology {
   }
 
   forceFailover(): number {
-    // Failures are ignored: a member that got the call takes the slots a little later instead.
+    // Errors of these calls are ignored. If one member misses the call, a member that did get it
+    // takes over those slots a little later.
     for (const { name } of this.#clusterInfo.members().filter(isLive))
       if (name !== this.self) this.#calls.call(name, FORCE_FAILOVER, undefined, DECOMMISSION_MS, () => {})
     return this.#clusterInfo.forceFailover()
@@ -158,7 +160,9 @@ export class ClusterTopology implements Topology {
     }
   }
 
-  /** Asks the other live members. */
+  /**
+   * Sends a call to all other live members. `done` gets the responses that arrive in time, by name.
+   */
   #askOthers<Q, R>(call: Call<Q, R>, request: Q, done: (byName: Map<string, R>) => void): void {
     const names = this.#clusterInfo
       .members()
@@ -168,7 +172,8 @@ export class ClusterTopology implements Topology {
 
   #ranges(): SlotRange[] {
     const copiesOf = this.#clusterInfo.copies()
-    // A single member has no quorum terms until it meets another one. That is not worth reporting.
+    // A member that is alone holds its slots in terms that no majority has confirmed. That is
+    // normal for a single member, so such terms are reported only if there are other members.
     const hasOthers = this.#clusterInfo.members().length > 1
     const ranges: SlotRange[] = []
     let from = 0
@@ -192,7 +197,9 @@ export class ClusterTopology implements Topology {
     return ranges
   }
 
-  /** The owner of the slot, even if it does not execute requests at present. */
+  /**
+   * Returns the name of the slot's primary, even if that member cannot execute requests at present.
+   */
   #ownerOf(slot: number): string | null {
     if (this.#context.ownership.isPrimary(slot)) return this.self
     const route = this.#context.ownership.route(slot)
@@ -209,7 +216,8 @@ export class ClusterTopology implements Topology {
       if (this.#clusterInfo.isInSync(slot)) completeSlots++
       if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
-      // Skip the digest while invalidated entries remain. It would remove them first, which blocks.
+      // Skip the digest while the store still holds invalidated entries. Computing the digest would
+      // first remove them all, which would block the event loop.
       if (this.#context.store.hasHiddenEntries) continue
       const digest = this.#context.store.slotDigest(slot)
       high = (high + (digest.high >>> 0)) % WORD

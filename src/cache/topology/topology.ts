@@ -23,7 +23,9 @@ export interface ClusterMember {
   readonly leaving: boolean
   /** The availability zone of the member. Empty if unknown. */
   readonly zone: string
-  /** The host at which clients and other members reach it. An IPv6 address has no brackets. */
+  /**
+   * The host at which clients and other members reach the member. An IPv6 address has no brackets.
+   */
   readonly host: string
   readonly gossipAddress: string
   readonly peerAddress: string
@@ -37,8 +39,8 @@ export interface ClusterMember {
 export interface CopyInfo {
   readonly name: string
   /**
-   * Whether the copy is in sync. Exact at the primary. Other members have the last published state,
-   * which is about 200 ms old.
+   * Whether the copy is in sync. Only the slot's primary knows this exactly. Other members report
+   * the last published state, which is about 200 ms old.
    */
   readonly complete: boolean
 }
@@ -50,7 +52,10 @@ export interface SlotRange {
   readonly to: number
   /** The name of the primary of these slots. `null` if none is known. */
   readonly owner: string | null
-  /** The owner took the slots while it saw at most half of the members. */
+  /**
+   * True if the owner took over the slots without a majority: it could see at most half of the
+   * members.
+   */
   readonly minorityTerm: boolean
   readonly copies: readonly CopyInfo[]
 }
@@ -60,7 +65,8 @@ export interface ClusterSnapshot {
   /** All known members, beginning with the member that made the snapshot. */
   readonly members: readonly ClusterMember[]
   /**
-   * Covers all slots in ascending order. At most 100 ranges for each member while no slots move.
+   * The slot ranges in ascending order, which together cover all slots. While no slots move, there
+   * are at most 100 ranges per member.
    */
   readonly ranges: readonly SlotRange[]
 }
@@ -86,8 +92,9 @@ export interface MemberStats {
   readonly bytes: number
   readonly maxBytes: number
   /**
-   * Sum of the digests of its primary slots, 16 hexadecimal digits. Equal for the same slots with
-   * the same entries. Zero while the entries of an invalidated prefix are being removed.
+   * The sum of the digests of the member's primary slots, as 16 hexadecimal digits. The same slots
+   * with the same entries always give the same sum. The sum is zero while the entries of an
+   * invalidated prefix are being removed.
    */
   readonly digest: string
   readonly followers: readonly ReplicaStats[]
@@ -105,7 +112,10 @@ export interface MemberReport {
   readonly addresses: Readonly<Record<'gossip' | 'peer' | 'http' | 'resp' | 'cluster' | 'text' | 'grpc', string | null>>
   /** The number of slots that the member is primary of. */
   readonly slots: number
-  /** The number of slots that the member took while it saw at most half of the members. */
+  /**
+   * The number of slots that the member took over without a majority: it could see at most half of
+   * the members.
+   */
   readonly weakSlots: number
   /** The first and last slot of each range that the member is primary of. Only set on request. */
   readonly ranges?: readonly (readonly [from: number, to: number])[]
@@ -147,16 +157,20 @@ export interface Topology {
    */
   snapshot(): ClusterSnapshot
 
-  /** A member by its name, including this one. */
+  /** Looks up a member by name. The name may be this member's own. */
   member(name: string): ClusterMember | undefined
 
   /**
    * Where a client should send requests for the slot: `here`, or the name of a live member. `null`
-   * if this is unknown or about to change. Requests sent to this member wait then.
+   * if the owner is unknown or about to change. In that case, this member queues requests for the
+   * slot.
    */
   ownerFor(slot: number): 'here' | string | null
 
-  /** The target of an unconfirmed transfer of the slot, or `null`. */
+  /**
+   * The member to which this member is transferring the slot, until that member has confirmed the
+   * transfer. Otherwise `null`.
+   */
   migrationTarget(slot: number): string | null
 
   /** Whether this member has an in-sync copy of the slot. */
@@ -174,22 +188,22 @@ export interface Topology {
   removalOf(key: Buffer, done: (removal: Removal) => void): void
 
   /**
-   * The snapshot with the statistics of every live member, within a second. `withRanges` adds the
-   * slots of each member, about 1 KiB for each.
+   * Builds a report of the snapshot and the statistics of every live member, within a second.
+   * `withRanges` adds each member's slot ranges, which take about 1 KiB per member.
    */
   report(withRanges: boolean, done: (report: ClusterReport) => void): void
 
   /**
-   * Adds the gossip address `host:port` to the seeds. At most 64 are kept, and the oldest is
-   * removed.
+   * Adds the gossip address `host:port` to the seeds. At most 64 added addresses are kept. Beyond
+   * that, the oldest is removed.
    */
   join(address: string): JoinResult
 
   /**
-   * Makes the member with this name, or with this address on any of its ports, leave permanently.
-   * It transfers its slots, gets no new ones, and answers until it is stopped. `done` gets its
-   * name, or `null` if only a registered address was removed. Errors: `MEMBER_NOT_FOUND`,
-   * `TRY_AGAIN`.
+   * Makes a member leave the cluster permanently. `member` is its name, or its address with any of
+   * its ports. That member transfers its slots, gets no new ones, and answers requests until it is
+   * stopped. `done` gets its name, or `null` if the address matched no member and was only removed
+   * from the seeds. Errors: `MEMBER_NOT_FOUND`, `TRY_AGAIN`.
    */
   decommission(member: string, done: Done<string | null>): void
 
