@@ -33,18 +33,21 @@ export interface ScriptEngineOptions {
   readonly clock: Clock
   /** Seeds `math.random`. */
   readonly random: Random
-  /** `REDIS_VERSION` in scripts, such as `7.2.4`. */
+  /** The version that scripts see as `redis.REDIS_VERSION`, such as `7.2.4`. */
   readonly redisVersion: string
   /**
    * The memory limit of a script. Clamped between `MIN_MEMORY_BYTES` and `MAX_MEMORY_BYTES`
    * (default).
    */
   readonly memoryBytes?: number
-  /** See `ScriptHost.log`. */
+  /** Receives the messages that scripts write with `redis.log`. */
   readonly log: (level: number, message: string, user: string) => void
 }
 
-/** Scripts with the same `TimeBudget` share one time limit, which begins with the first of them. */
+/**
+ * Scripts that are given the same `TimeBudget` share one time limit. The time counts from the start
+ * of the first of these scripts.
+ */
 export interface TimeBudget {
   startedMs: number | null
 }
@@ -60,7 +63,9 @@ export class ScriptEngine {
   #idleBytes = 0
   /** The user of each time-sliced script that is in progress (see `start`). */
   readonly #started: string[] = []
-  /** By how many bytes the instances of the time-sliced scripts in progress have grown together. */
+  /**
+   * The combined memory growth, in bytes, of the Lua instances of all running time-sliced scripts.
+   */
   #sharedBytes = 0
   /** The memory of the instances that were dropped since the last garbage collection. */
   #droppedBytes = 0
@@ -96,7 +101,10 @@ export class ScriptEngine {
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   }
 
-  /** The size of the largest command reply that a script has memory to receive and return. */
+  /**
+   * The size limit for the reply of a command that a script calls. Up to this size, the script has
+   * enough memory to receive the reply and return it to the client.
+   */
   get maxReplyBytes(): number {
     return Math.floor(this.#maxBytes / MEMORY_PER_REPLY_BYTE)
   }
@@ -153,7 +161,10 @@ export class ScriptEngine {
     }
   }
 
-  /** Like `run`, for a script that may pause. Its first slice runs during this call. */
+  /**
+   * Like `run`, but for an atomic script that may take long and therefore pauses regularly. The
+   * script runs synchronously until its first pause.
+   */
   runExclusively(input: ScriptInput, database: ExclusiveDatabase): Promise<Buffer> {
     const exclusive = new ExclusiveScript(this.#options.clock, database)
     return this.#runWithPauses(input, {
@@ -269,7 +280,8 @@ export class ScriptEngine {
     this.#droppedBytes += instance?.memoryBytes ?? 0
     if (this.#droppedBytes < COLLECTED_BYTES) return
     this.#droppedBytes = 0
-    // Collect after the current callback, because the caller still refers to the instance.
+    // Collect later: the caller still refers to the instance, so a collection now would not free
+    // it.
     garbage.releaseLater(() => garbage.collect())
   }
 }

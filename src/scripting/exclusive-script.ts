@@ -2,17 +2,21 @@
  * ExclusiveScript: schedules an atomic script that may take long, because it visits all keys of a
  * database that is not sharded. Other requests for these keys wait until it ends.
  *
- * The first slice has `MAX_BLOCKING_MS`, like any atomic script. After that, the script pauses
- * regularly, so that its member stays in contact with the others and serves other slots. The script
- * is stopped after `MAX_EXCLUSIVE_MS`, but gets more time for as long as it removes keys.
+ * The script first runs without a pause for up to `MAX_BLOCKING_MS`, like any atomic script. After
+ * that, the script pauses regularly, so that its member stays in contact with the others and serves
+ * other slots. The script is stopped after `MAX_EXCLUSIVE_MS`, unless it keeps removing keys from
+ * its database.
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
 import { EXCLUSIVE_SLICE_MS, MAX_BLOCKING_MS, MAX_EXCLUSIVE_MS, PROGRESS_KEYS, PROGRESS_MS } from './options.ts'
 
-/** A database that only the script can use. */
+/** A database that a running script has to itself: all other requests for it wait. */
 export interface ExclusiveDatabase {
-  /** Executes a command, see `ScriptHost.call`. Another script may overwrite the reply. */
+  /**
+   * Executes a command, see `ScriptHost.call`. The reply is in a shared buffer, which another
+   * script may overwrite during a pause.
+   */
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer
   /** Returns the number of keys in the database. */
   size(): number
@@ -28,11 +32,12 @@ export class ExclusiveScript {
   #deadlineMs: number
   #sliceEndMs: number
   /**
-   * The number of keys in the database. It is read again after each pause, so that keys that expire
-   * meanwhile do not count as progress of the script.
+   * The number of keys in the database at the last check. It is read again after each pause, so
+   * that keys that expired during the pause do not count as removed by the script and earn it extra
+   * time.
    */
   #keys: number
-  /** By how much the script has made the database smaller since it last got more time. */
+  /** The net number of keys that the script has removed since its deadline was last extended. */
   #removedKeys = 0
 
   constructor(clock: Clock, database: ExclusiveDatabase) {
@@ -43,7 +48,9 @@ export class ExclusiveScript {
     this.#keys = database.size()
   }
 
-  /** See `ScriptHost.isDue`. Throws `ScriptStopped`. */
+  /**
+   * Whether the script should pause now. Throws `ScriptStopped` if it has exceeded its time limit.
+   */
   isDue(): boolean {
     const nowMs = this.#clock.now()
     if (nowMs < this.#sliceEndMs) return false
@@ -58,7 +65,10 @@ export class ExclusiveScript {
     return true
   }
 
-  /** Lets the member do other work. Rejects with `ScriptStopped`. */
+  /**
+   * Yields to the event loop. Rejects with `ScriptStopped` if another member may have become the
+   * primary of the database meanwhile.
+   */
   async pause(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.soon(resolve))
     if (!this.#database.isOwned()) throw new ScriptStopped(NOT_OWNED)

@@ -21,15 +21,15 @@ export const TOO_LONG = 'The script ran for too long and was stopped. Its earlie
 /** What a script can reach outside of Lua. Each method may throw `ScriptStopped`. */
 export interface ScriptHost {
   /**
-   * Executes a command of the script and returns its reply in RESP, with the types of `protocol`.
-   * The request is `memory[start, end)`, which is valid during the call. Each argument follows its
-   * length, a 32-bit little-endian integer. The reply must stay valid until the next call. It is a
-   * promise only if the script was started with `start`.
+   * Executes a command of the script, and returns its reply in the RESP version `protocol`. The
+   * request is `memory[start, end)`, which is valid only during the call. In the request, each
+   * argument is preceded by its length as a 32-bit little-endian integer. The reply must stay valid
+   * until the next call. It may be a promise only if the script was run with `LuaInstance.start`.
    */
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer | Promise<Buffer>
   /**
-   * Called regularly. Returns true if the script's time slice is over and it should call `pause`.
-   * Only a script that was begun with `start` can pause.
+   * Called regularly while a script runs. Returns true if the script's time slice is over, and
+   * `pause` should be called. Only a script that was run with `LuaInstance.start` can pause.
    */
   isDue(): boolean
   pause(): Promise<void>
@@ -47,7 +47,10 @@ export interface ScriptInput {
   readonly args: readonly Buffer[]
   /** The RESP version in which the script's reply is encoded. */
   readonly protocol: Protocol
-  /** A 32-bit seed for `math.random`. Without it, the sequence of the last script continues. */
+  /**
+   * A 32-bit seed for `math.random`. Without a seed, the random sequence continues from the
+   * previous script in the same Lua instance.
+   */
   readonly seed?: number
 }
 
@@ -66,14 +69,19 @@ interface Compiled {
   /** The number by which the WebAssembly module refers to the compiled script. */
   readonly number: number
   readonly bytes: number
-  /** Whether the script was used since eviction last looked at it (the second-chance bit). */
+  /**
+   * Whether the script was used since the last eviction pass over the compiled scripts. A used
+   * script survives one more pass (the second-chance algorithm).
+   */
   used: boolean
 }
 
 const PAGE_BYTES = 65_536
 /** Limit for the scripts that one instance keeps compiled, measured by the size of their source. */
 const MAX_COMPILED_BYTES = 1024 * 1024
-/** The fixed size that each compiled script counts in addition to its source. */
+/**
+ * The bytes that each compiled script counts toward `MAX_COMPILED_BYTES` in addition to its source.
+ */
 const SCRIPT_OVERHEAD_BYTES = 1024
 const LENGTH_BYTES = 4
 const SHA_LENGTH = 40
@@ -92,8 +100,8 @@ export class LuaInstance {
   /** The host of the current script. `null` until the first script is compiled. */
   #host: ScriptHost | null = null
   /**
-   * True while the script may be suspended: it was begun with `start`, and no JavaScript frame lies
-   * between that call and the running WebAssembly code.
+   * True while the script can be suspended. That requires that it was run with `start`, and that no
+   * JavaScript frame is on the stack between `start` and the running WebAssembly code.
    */
   #canPause = false
   #pending: Promise<Buffer> | null = null
@@ -123,8 +131,8 @@ export class LuaInstance {
         wait: new WebAssembly.Suspending(() => this.#wait()),
         check: () => this.#host?.isDue() === true && this.#canPause,
         pause: new WebAssembly.Suspending(() => (this.#host as ScriptHost).pause()),
-        // `sha1` and `log` check the time limit, because the step counter sees only WebAssembly
-        // code.
+        // `sha1` and `log` call `isDue` to enforce the script's time limit. The regular checks are
+        // triggered by counting WebAssembly steps, so they miss time that is spent in JavaScript.
         sha1: (at: number, length: number, digest: number) => {
           this.#host?.isDue()
           this.#heap.write(hash('sha1', this.#heap.subarray(at, at + length), 'hex'), digest, 'latin1')
@@ -151,14 +159,16 @@ export class LuaInstance {
       known.used = true
       return null
     }
-    // Reserve first and read `#heap` afterwards, because growing the memory replaces that view.
+    // Call `#reserve` before reading `#heap`: reserving may grow the memory, which replaces
+    // `#heap`.
     const at = this.#reserve(source.length)
     source.copy(this.#heap, at)
     const number = this.#exports.compile(source.length)
     if (number < 0) return this.#output(-number).toString()
     const bytes = source.length + SCRIPT_OVERHEAD_BYTES
     this.#compiledBytes += bytes
-    // Evict compiled scripts that exceed the limit, with the second-chance algorithm.
+    // If the compiled scripts exceed their size limit, evict old ones with the second-chance
+    // algorithm.
     for (const [name, oldest] of this.#compiled) {
       if (this.#compiledBytes <= MAX_COMPILED_BYTES) break
       this.#compiled.delete(name)
@@ -174,7 +184,10 @@ export class LuaInstance {
     return null
   }
 
-  /** Runs a compiled script and returns its reply in RESP. The host must reply at once. */
+  /**
+   * Runs a compiled script synchronously and returns its reply in RESP. `host.call` must not return
+   * a promise.
+   */
   run(input: ScriptInput, host: ScriptHost): Buffer {
     this.#host = host
     const { keys, args, protocol } = input
@@ -209,7 +222,10 @@ export class LuaInstance {
     return copy
   }
 
-  /** Copies the input into the module. Returns the number of the script. */
+  /**
+   * Copies the script's SHA-1, keys and arguments into the WebAssembly memory. Returns the number
+   * by which the module refers to the compiled script.
+   */
   #pass({ script, keys, args, seed }: ScriptInput): number {
     if (seed !== undefined) this.#exports.seed(seed)
     let size = SHA_LENGTH

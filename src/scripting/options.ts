@@ -15,25 +15,26 @@ export const MS_PER_KEY = 0.25
 /** Limit for the total duration of a script without keys, including all waits. */
 export const MAX_TOTAL_MS = 600_000
 /**
- * Time limit for a script that lists the keys of a database that is not sharded. Higher: an endless
- * script keeps the other requests of these databases waiting for longer.
+ * Time limit for a script that lists the keys of an unsharded database. Higher: an endless script
+ * blocks the other requests to unsharded databases for longer.
  */
 export const MAX_EXCLUSIVE_MS = 2000
 /**
- * Each time a script under `MAX_EXCLUSIVE_MS` has removed `PROGRESS_KEYS` more keys, its deadline
- * is extended to at least `PROGRESS_MS` from then.
+ * A script that lists the keys of an unsharded database gets extra time while it deletes keys:
+ * after every `PROGRESS_KEYS` removed keys, it may run for at least another `PROGRESS_MS`.
  */
 export const PROGRESS_KEYS = 1000
 export const PROGRESS_MS = 1000
 /**
- * The time between two pauses of a script under `MAX_EXCLUSIVE_MS`. Higher: the requests of sharded
- * databases wait for longer.
+ * How long a script that lists the keys of an unsharded database runs between two pauses. Higher:
+ * requests to sharded databases wait longer.
  */
 export const EXCLUSIVE_SLICE_MS = 10
 
 /**
- * The bounds for the memory limit of one script, which covers its values, arguments and reply. All
- * running scripts without keys together may grow by the same limit.
+ * The lowest and highest allowed memory limit of one script. The limit covers the script's values,
+ * arguments and reply. The same limit also applies to the combined memory growth of all running
+ * scripts without keys.
  */
 export const MIN_MEMORY_BYTES = 32 * 1024 * 1024
 export const MAX_MEMORY_BYTES = 64 * 1024 * 1024
@@ -57,7 +58,8 @@ export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
  */
 export const MAX_IDLE_BYTES = 32 * 1024 * 1024
 /**
- * When dropped Lua instances add up to this much memory, a full garbage collection is forced. Only
- * that frees an instance, and V8 hardly counts its memory. Lower: more pauses.
+ * A full garbage collection is forced whenever discarded Lua instances add up to this size. Only a
+ * full collection frees them, and V8 would rarely start one, because it hardly counts WebAssembly
+ * memory. Lower: more GC pauses.
  */
 export const COLLECTED_BYTES = 32 * 1024 * 1024

@@ -4,8 +4,9 @@
 import { hash } from 'node:crypto'
 
 /**
- * The flags of a shebang line. `allow-key-locking` is from Upstash, where it lets a script run
- * without a global lock. It has no effect, because Jackdaw has no such lock.
+ * The flags that a script's shebang line may have. `allow-key-locking` comes from Upstash, where it
+ * lets a script lock only its keys instead of the whole database. Jackdaw never takes a global
+ * lock, so it accepts and ignores this flag.
  */
 const FLAGS = [
   'no-writes',
@@ -28,7 +29,8 @@ export interface Script {
    */
   readonly flags: ReadonlySet<ScriptFlag> | null
   /**
-   * True if the source contains SCAN or KEYS as a quoted string, so the script may visit all keys.
+   * True if the source contains the string literal "scan" or "keys", in any case. Such a script may
+   * iterate over all keys.
    */
   readonly listsKeys: boolean
 }

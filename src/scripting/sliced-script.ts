@@ -4,7 +4,7 @@
  *
  * The script is stopped when its slices have used up its time, when it has taken too long in total,
  * or when its client has left. A client may half-close its connection right after its request, so
- * its script still gets `MAX_BLOCKING_MS`.
+ * the script of a client that has left may still run for `MAX_BLOCKING_MS`.
  */
 import type { Clock, Timer } from '../lib/clock.ts'
 import { TIME_SLICE_MS } from '../lib/time-slice.ts'
@@ -14,8 +14,8 @@ import { MAX_BLOCKING_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './opti
 /** The client of a script that is not atomic. */
 export interface ScriptClient {
   /**
-   * The script's memory that is already charged to its client, and not to the limit for all
-   * scripts.
+   * Returns how many bytes of the script's memory are already charged to its client. These bytes do
+   * not count toward the memory limit that all time-sliced scripts share.
    */
   ownBytes?(): number
   /** Executes a command, see `ScriptHost.call`. `request` is a copy, which the client may keep. */
@@ -38,8 +38,8 @@ export class SlicedScript {
   #leftMs = MAX_SLICED_MS
   #hasCountedKeys = false
   /**
-   * A timer that aborts a waiting script if its client has left or its total time is over. A
-   * command may never reply to a client that has left.
+   * A timer that aborts a waiting script if its client has left or its total time is over. Without
+   * it, the script could wait forever, because a command may never reply once its client has left.
    */
   #watch: Timer | null = null
   #abortWait: (error: unknown) => void = () => {}
@@ -62,7 +62,8 @@ export class SlicedScript {
   }
 
   /**
-   * Whether the time slice is over. Throws `ScriptStopped` if it has exceeded `MAX_BLOCKING_MS`.
+   * Whether the current time slice is over. Throws `ScriptStopped` if the slice has lasted longer
+   * than `MAX_BLOCKING_MS`.
    */
   isDue(): boolean {
     const ms = this.#clock.now() - this.#sliceMs
@@ -83,7 +84,7 @@ export class SlicedScript {
     return this.#clock.now() - this.#sliceMs < TIME_SLICE_MS ? reply : this.pause().then(() => reply)
   }
 
-  /** Ends the slice, and begins the next one when the promise has a result. */
+  /** Ends the current time slice, waits for the promise, and then begins the next slice. */
   async #waitFor<T>(promise: Promise<T>): Promise<T> {
     this.#leftMs -= this.#clock.now() - this.#sliceMs
     const result = await this.#watched(promise)

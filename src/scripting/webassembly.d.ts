@@ -12,7 +12,10 @@ declare namespace WebAssembly {
     readonly exports: Record<string, unknown>
   }
   class RuntimeError extends Error {}
-  /** An import that suspends the calls of `promising` exports until its promise is settled. */
+  /**
+   * Wraps an async function as a WebAssembly import. A call to that import suspends the WebAssembly
+   * code until the promise is settled. The code must have been entered via `promising`.
+   */
   class Suspending {
     constructor(fn: (...args: number[]) => Promise<unknown>)
   }

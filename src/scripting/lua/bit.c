@@ -5,9 +5,9 @@
 #include "lauxlib.h"
 #include "libraries.h"
 
-/* The argument rounded to an integer, of which the lowest 32 bits count. */
+/* Returns the argument rounded to an integer and truncated to its lowest 32 bits. */
 static uint32_t argument(lua_State *L, int index) {
-  /* The sum has the integer in the lowest bits of its fraction. */
+  /* Adding 1.5 * 2^52 rounds the number and moves its integer part into the low mantissa bits. */
   double sum = luaL_checknumber(L, index) + 0x1.8p52;
   uint64_t bits;
   memcpy(&bits, &sum, sizeof bits);
@@ -73,7 +73,7 @@ static int bswap(lua_State *L) {
   return result(L, __builtin_bswap32(argument(L, 1)));
 }
 
-/* A negative number of digits stands for upper case. */
+/* bit.tohex(value, digits). A negative `digits` selects upper-case letters. */
 static int tohex(lua_State *L) {
   uint32_t bits = argument(L, 1);
   int32_t digits = lua_isnone(L, 2) ? 8 : (int32_t)argument(L, 2);

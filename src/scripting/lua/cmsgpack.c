@@ -27,8 +27,9 @@ static void add(lua_State *L, int type, uint64_t number, int size) {
 }
 
 /*
- * Adds the length of a string, an array or a map: up to `most` in the type byte itself, or else
- * after `type`, the type for the smallest size in bytes that the format has.
+ * Adds the header of a string, an array or a map. A length up to `most` is stored within the type
+ * byte `short_type`. A greater length follows its type byte. `type` is the type byte of the
+ * shortest such form, whose length field has `smallest` bytes.
  */
 static void add_length(lua_State *L, size_t length, int short_type, size_t most, int type, int smallest) {
   if (length <= most) add(L, short_type | (int)length, 0, 0);
@@ -225,7 +226,10 @@ static int unpack(lua_State *L) {
   return count;
 }
 
-/* Returns the offset of the rest, or -1 at the end, and up to `limit` values. */
+/*
+ * Unpacks up to `limit` values. Returns to Lua the offset of the remaining input (-1 if none
+ * remains), followed by the values.
+ */
 static int unpack_some(lua_State *L, lua_Integer limit, lua_Integer offset) {
   Input input;
   input.at = (const unsigned char *)luaL_checklstring(L, 1, &input.left);

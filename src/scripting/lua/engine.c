@@ -63,7 +63,10 @@ static int raise_error(lua_State *L, const char *text) {
   return lua_error(L);
 }
 
-/* The handler of errors that end a script: makes each of them a table with its position. */
+/*
+ * The error handler of a script. Converts the error to a table, and adds the source and line at
+ * which it was raised.
+ */
 static int locate_error(lua_State *L) {
   lua_Debug caller;
   int known = lua_getstack(L, 1, &caller) && lua_getinfo(L, "Sl", &caller);
@@ -184,7 +187,10 @@ static const char *push_reply(lua_State *L, const char *at) {
 
 /* -- Lua to RESP ----------------------------------------------------------------------------- */
 
-/* Tables in the reply can be nested this deep. A table that contains itself has no end. */
+/*
+ * The maximum nesting depth of tables in a reply. Without a limit, a table that contains itself
+ * would cause endless recursion.
+ */
 #define MAX_NESTING 1000
 static int nesting;
 
@@ -200,7 +206,7 @@ static void write_bulk(lua_State *L, const char *data, size_t length) {
   buffer_add(L, &output, "\r\n", 2);
 }
 
-/* A line must not contain line ends. */
+/* Writes a one-line RESP value. CR and LF in the text become spaces, as they would end the line. */
 static void write_line(lua_State *L, char type, const char *text, size_t length) {
   buffer_add(L, &output, &type, 1);
   buffer_add(L, &output, text, length);
@@ -228,7 +234,7 @@ static void write_null(lua_State *L) {
   else buffer_add(L, &output, "_\r\n", 3);
 }
 
-/* Pushes the field `name` of the table on the top if it has this type. */
+/* If the table on the top of the stack has a field `name` of this type, pushes it and returns 1. */
 static int push_field(lua_State *L, const char *name, int type) {
   lua_pushstring(L, name);
   lua_rawget(L, -2);
@@ -456,7 +462,7 @@ static const char *const LOG_LEVELS[] = {"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE
 
 /* -- Functions that replace those of Lua ----------------------------------------------------- */
 
-/* As in Lua, but an error table of redis.call becomes its text. */
+/* Lua's pcall, except that an error table raised by redis.call is converted to its message. */
 static int protected_call(lua_State *L) {
   luaL_checkany(L, 1);
   int failed = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0);
@@ -512,7 +518,10 @@ static int math_random(lua_State *L) {
 
 /* -- Environment ----------------------------------------------------------------------------- */
 
-/* Settings of cjson would outlive the script: a change is noticed, and undone afterwards. */
+/*
+ * The default settings of cjson. They are restored after a script that has changed any, because the
+ * next script in this Lua state would otherwise inherit the change.
+ */
 static const char CJSON_DEFAULTS[] =
     "cjson.encode_sparse_array(false, 2, 10) cjson.encode_max_depth(1000) cjson.decode_max_depth(1000) "
     "cjson.encode_number_precision(14) cjson.encode_keep_buffer(true) cjson.encode_invalid_numbers(false) "
@@ -534,7 +543,9 @@ static int missing_global(lua_State *L) {
   return luaL_error(L, "Script attempted to access nonexistent global variable '%s'", luaL_checkstring(L, 2));
 }
 
-/* Protects the table on the top, all tables in it, and their metatables. */
+/*
+ * Makes the table on the top of the stack read-only, with all nested tables and their metatables.
+ */
 static void protect(lua_State *L) {
   if (lua_isreadonly(L, -1)) return;
   lua_setreadonly(L, -1, 1);
@@ -630,7 +641,10 @@ static void *allocate(void *context, void *block, size_t old_size, size_t size) 
 /* Begins a new sequence of math.random. */
 EXPORT("seed") void seed_random(uint32_t seed) { random_sequence = (uint64_t)seed << 16 | 0x330E; }
 
-/* To be called once. `version` is that of Redis, with one byte for each part. */
+/*
+ * Creates the Lua state. Must be called once. `version` is the Redis version that scripts see, with
+ * one byte each for major, minor and patch.
+ */
 EXPORT("create") int create(int version, uint32_t seed) {
   seed_random(seed);
   state = lua_newstate(allocate, NULL);
@@ -696,7 +710,9 @@ static int run_protected(lua_State *L) {
   if (!failed) write_reply(L);
   else if (!lua_istable(L, -1)) write_error(L, lua_pushfstring(L, "ERR Error running script %s, %s", sha, lua_tostring(L, -1)));
   else {
-    /* Without metamethods: the script has ended, and must not call commands any more. */
+    /*
+     * Read the error's fields with rawget. A metamethod could call commands after the script's end.
+     */
     int error = lua_gettop(L);
     static const char *const FIELDS[] = {"err", "source", "line", NULL};
     for (const char *const *name = FIELDS; *name != NULL; name++) {

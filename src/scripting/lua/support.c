@@ -1,4 +1,4 @@
-/* The growing buffer, and the conversions of numbers that the core of Lua uses (lua.patch). */
+/* The growing buffer, and the conversions of numbers that the core of Lua uses (sources.patch). */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,8 +26,9 @@ void buffer_add_string(lua_State *L, Buffer *buffer, const void *data, size_t le
 }
 
 /*
- * Integers take a short way, because the C library calculates with 128-bit fractions in software.
- * Up to 14 digits are equal in all formats.
+ * Formats a number like "%.*g". Integers of up to 14 digits bypass sprintf, which is slow because
+ * it emulates 128-bit floating point in software. The text is the same for any precision of 14 or
+ * more.
  */
 int format_number(char *text, double number, int digits) {
   if (digits < 14 || fabs(number) >= 1e14 || number != trunc(number) || (number == 0 && signbit(number)))
@@ -43,7 +44,7 @@ int format_number(char *text, double number, int digits) {
   return length;
 }
 
-/* As strtod, with a short way for decimal integers. */
+/* Like strtod, with a fast path for decimal integers. */
 double read_number(const char *text, char **end) {
   const char *at = text + (*text == '-');
   long long number = 0;
@@ -54,7 +55,7 @@ double read_number(const char *text, char **end) {
   return (double)(*text == '-' ? -number : number);
 }
 
-/* What cjson uses for numbers. */
+/* The functions through which cjson formats and parses numbers. */
 int fpconv_g_fmt(char *text, double number, int digits) {
   return format_number(text, number, digits);
 }
