@@ -1,5 +1,5 @@
 /**
- * AccessControl: the present users of this member, and who a client is.
+ * AccessControl: holds the users that are configured on this member, and authenticates clients.
  *
  * Without configuration there is one user, `default`, who may do everything. Clients that connect
  * from another machine are refused in protected mode. Without protected mode, they cannot
@@ -32,11 +32,15 @@ const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
 const READING =
   '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
 
-/** Remote users may run CONFIG SET, which itself checks the parameters that they may change. */
+/**
+ * CONFIG SET is allowed even for clients on other machines while no users are configured. The
+ * command itself checks which parameters such a client may change.
+ */
 const CONFIG_SET = 'config|set'
 
 /**
- * The period of the quota for prefix invalidations. Equals `MIN_RULE_MS`, the least life of a rule.
+ * The period after which each user's quota of prefix invalidations is reset. Equals `MIN_RULE_MS`,
+ * the minimum time for which the cluster remembers an invalidated prefix.
  */
 const PREFIX_PERIOD_MS = 10_000
 
@@ -45,7 +49,7 @@ export interface AccessControlOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly protectedMode?: boolean
-  /** Reads the present users from their file, for `reload`. */
+  /** Reads the configured users from their file again. Called by `reload`. */
   readonly read?: (() => Promise<readonly User[]>) | undefined
 }
 
@@ -56,7 +60,10 @@ export class AccessControl {
   readonly prefixShares: UserShares
   /** The user `default` with all rights, who exists until `replace` sets configured users. */
   readonly #everybody: User
-  /** The user of clients on other machines while no users are configured. May not administrate. */
+  /**
+   * The user for clients on other machines while no users are configured. This user may not run
+   * administrative commands that change anything.
+   */
   readonly #remoteUser: User
   /**
    * A dummy user for logins with unknown names, so that timing does not reveal which users exist.
@@ -91,7 +98,10 @@ export class AccessControl {
     return this.#configured
   }
 
-  /** Whether only clients on this machine are served, because nobody needs a password. */
+  /**
+   * Whether protected mode is in effect: no users are configured, so only clients on this machine
+   * are served.
+   */
   get isProtected(): boolean {
     return this.#protectedMode && !this.#configured
   }
@@ -105,7 +115,10 @@ export class AccessControl {
     return [...this.#users.values()]
   }
 
-  /** Reads the users again. Rejects if the file has an error; the present users then stay. */
+  /**
+   * Reads the file of users again. If the file has an error, the promise rejects and the current
+   * users are kept.
+   */
   async reload(): Promise<void> {
     if (this.#read !== undefined) this.replace(await this.#read())
   }
@@ -138,9 +151,9 @@ export class AccessControl {
   }
 
   /**
-   * Returns the user, or `null` if the name or the password is wrong. Passwords are compared by
-   * their SHA-256, in a time that depends neither on the bytes that differ nor on whether the user
-   * exists. `local`: see `anonymous`.
+   * Checks a login and returns the user, or `null` if the name or the password is wrong. Passwords
+   * are compared by their SHA-256, in a time that depends neither on the bytes that differ nor on
+   * whether the user exists. `local` says whether the client runs on this machine.
    */
   login(name: string, password: Buffer, local: boolean = false): User | null {
     const hash = Buffer.from(sha256(password), 'hex')
@@ -163,8 +176,8 @@ export class AccessControl {
   }
 
   /**
-   * The user of a client that has not logged in; `null` if a login is required. `local`: the client
-   * runs on this machine, see `isSameMachine`.
+   * Returns the user for a client that has not logged in, or `null` if a login is required. `local`
+   * says whether the client runs on this machine (see `isSameMachine`).
    */
   anonymous(local: boolean): User | null {
     if (!this.#configured && !local) return this.#protectedMode ? null : this.#remoteUser
@@ -172,7 +185,10 @@ export class AccessControl {
     return user?.rules.withoutPassword === true ? user : null
   }
 
-  /** Whether this is the user of clients on other machines while no users are configured. */
+  /**
+   * Whether `user` is the restricted user that clients on other machines get while no users are
+   * configured.
+   */
   isRemote(user: User | null): boolean {
     return user === this.#remoteUser
   }

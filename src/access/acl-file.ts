@@ -35,7 +35,8 @@ export function parseUsers(
       throw new RangeError(`line ${index + 1}: ${(error as Error).message}`)
     }
   }
-  // Refuse a file without users: it may be empty only because it is being written.
+  // Refuse a file without users. The file may be empty only because another process is rewriting
+  // it, and accepting it would lock out all clients.
   if (users.size === 0) throw new RangeError('there is no user')
   return [...users.values()]
 }
@@ -71,7 +72,10 @@ function withSelectorsJoined(words: readonly string[]): string[] {
   return rules
 }
 
-/** User names are limited, because they are sent to other members with forwarded scripts. */
+/**
+ * The length of user names is limited, because a script that is forwarded to another member carries
+ * the name of its user.
+ */
 const MAX_NAME_BYTES = 255
 const SHA256 = /^[0-9a-f]{64}$/
 const IGNORED: ReadonlySet<string> = new Set(['sanitize-payload', 'skip-sanitize-payload', 'clearselectors', 'alldbs'])
@@ -79,7 +83,10 @@ const ALL_KEYS: KeyRule = { pattern: '*', access: READS | WRITES }
 
 /** A user under construction, to which the parser applies one rule after the other. */
 class Draft {
-  /** Valid rules that have no effect. */
+  /**
+   * The rules that are valid in Redis but have no effect in Jackdaw. They are reported in a
+   * warning.
+   */
   readonly unsupported = new Set<string>()
   readonly #index: CommandIndex
   #enabled = false
@@ -223,7 +230,8 @@ class Draft {
     }
     if (chosen === null) return `there is no ${name.startsWith('@') ? 'category' : 'command'} '${name}'`
     this.#commands = rule.startsWith('+') ? union(this.#commands, chosen) : without(this.#commands, chosen)
-    // Only the last rule for a name has an effect.
+    // Drop earlier rules for the same command or category from the list, because this rule
+    // overrides them.
     this.#commandRules = [...this.#commandRules.filter((earlier) => earlier.slice(1) !== name), rule]
     return null
   }

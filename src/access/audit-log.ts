@@ -42,12 +42,18 @@ export interface AccessCounters {
   readonly succeeded: number
   readonly failed: number
   readonly denied: number
-  /** Requests without a login. Not counted for Redis clients, which `CLIENT LIST` shows. */
+  /**
+   * The number of requests from clients that have not logged in. Not counted for the Redis
+   * protocol, where `CLIENT LIST` shows the user of each connection.
+   */
   readonly anonymous: number
 }
 
 const MAX_REFUSALS = 128
-/** Equal refusals within this time share an entry of `ACL LOG`, and equal log lines are omitted. */
+/**
+ * Equal refusals within this time are merged into one entry of `ACL LOG`. A log line is not
+ * repeated within this time.
+ */
 const SAME_MS = 60_000
 /** User names and keys are truncated to this length in `ACL LOG`. */
 const MAX_SHOWN_CHARS = 128
@@ -71,7 +77,8 @@ export class AuditLog {
     grpc: { succeeded: 0, failed: 0, denied: 0, anonymous: 0 },
   }
   /**
-   * A leaky bucket for failed logins, by host: the time by `Clock.now` at which it is empty again.
+   * Rate limits failed logins with a leaky bucket per host. The value is the time, by `Clock.now`,
+   * at which the host's bucket is empty again.
    */
   readonly #failures = new Map<string, number>()
   /** When each distinct log line was last written, by `Clock.now`. */
@@ -134,7 +141,10 @@ export class AuditLog {
     this.#logger.info({ audit: true, ...shown(client), user, command }, 'administration')
   }
 
-  /** Returns true if no equal line was logged in the last minute, and then records this one. */
+  /**
+   * Deduplicates log lines: returns false if an equal line was logged in the last minute. Otherwise
+   * remembers the line and returns true.
+   */
   #isNews(line: string): boolean {
     const nowMs = this.#clock.now()
     if (nowMs - (this.#lines.get(line) ?? Number.NEGATIVE_INFINITY) < SAME_MS) return false
@@ -190,7 +200,8 @@ function shortened(text: string): string {
 }
 
 /**
- * Sets an entry in a table of limited size. If the table is full, drops the least recently set one.
+ * Sets an entry in a table of limited size. If the table is full, drops the entry that was set
+ * longest ago.
  */
 function remember(table: Map<string, number>, name: string, ms: number): void {
   table.delete(name)

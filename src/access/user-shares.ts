@@ -7,7 +7,7 @@ import type { Clock } from '../lib/clock.ts'
 export class UserShares {
   readonly #clock: Clock
   readonly #periodMs: number
-  /** By user name: the items that the user has taken in the current period. */
+  /** By user name: the items that have counted against the user's quota in the current period. */
   readonly #taken = new Map<string, Set<string | number>>()
   #untilMs = Number.NEGATIVE_INFINITY
 

@@ -10,8 +10,8 @@ import { matchesGlob } from '../lib/glob.ts'
 import type { CommandIndex, CommandSet } from './command-index.ts'
 
 /**
- * Bits for how a command uses a key. Neither is set if it only needs the key's name, as EXISTS
- * does.
+ * Flags for whether a command reads or writes a key's value. A command that only needs the key's
+ * name, such as EXISTS, has neither flag.
  */
 export const READS = 1
 export const WRITES = 2
@@ -29,7 +29,7 @@ export interface UserRules {
   /** SHA-256 of each password, in hexadecimal digits. */
   readonly passwords: readonly string[]
   readonly commands: CommandSet
-  /** The rules that led to `commands`, for `ACL LIST`. */
+  /** The ACL rules, such as `+@read`, from which `commands` was computed. `ACL LIST` shows them. */
   readonly commandRules: readonly string[]
   /** The key patterns that the user may use. `*` stands for all keys. */
   readonly keys: readonly KeyRule[]
@@ -85,8 +85,8 @@ export class User {
   }
 
   /**
-   * Whether the user may use a key as `access` says, a combination of `READS` and `WRITES`. As in
-   * Redis, one pattern must allow both: `%R~a* %W~a*` does not allow INCR on `a1`.
+   * Whether the user has the given `access` to a key: `READS`, `WRITES` or both. As in Redis, a
+   * single pattern must grant all of it. For example, `%R~a* %W~a*` does not allow INCR on `a1`.
    */
   mayUseKey(access: number, bytes: Bytes, start: number = 0, end: number = bytes.length): boolean {
     const keys = this.#keys
@@ -113,8 +113,9 @@ export class User {
    * Whether this user has every permission of `earlier`. The check is conservative: it can return
    * false for equivalent complex patterns. Passwords are ignored.
    *
-   * This is the rule for a change of the users: a request continues only if its user still covers
-   * the user who began it. So a request never has to check its permissions again.
+   * When the users are reloaded, a request in progress continues only if the new version of its
+   * user covers the version that began the request. So a request never has to check its permissions
+   * again.
    */
   covers(earlier: User): boolean {
     const { commands } = this.rules
