@@ -50,8 +50,8 @@ export class LogOutput {
   /** Writes all waiting lines synchronously, when the process exits. */
   flush(): void {
     const deadlineMs = performance.now() + LAST_LINES_MS
-    // A chunk that a background thread already writes is not written again, because the process
-    // waits for these threads.
+    // A chunk that a background thread is already writing is left out. The process waits for that
+    // thread before it exits, so the chunk would be written twice.
     let rest = Buffer.concat([this.#state === 'refused' ? this.#chunk : NO_BYTES, Buffer.from(this.#waiting)])
     this.#waiting = ''
     while (rest.length > 0) {

@@ -18,12 +18,13 @@ export interface Log {
 const STDOUT = 1
 
 /**
- * Opens the log of this process. Errors of standard output and standard error no longer affect the
- * process.
+ * Opens the log of this process. From then on, write errors on standard output and standard error
+ * are ignored instead of crashing the process.
  */
 export function openLog(level: Level, name: string): Log {
-  // Node.js and packages write warnings to these streams, and an `error` event without a listener
-  // is thrown. Accessing the streams also switches pipes to non-blocking mode.
+  // Ignore write errors on these streams. Node.js and packages write warnings to them, and an
+  // `error` event without a listener would crash the process. Accessing the streams also switches
+  // pipes to non-blocking mode, which `LogOutput` requires.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   const output = new LogOutput(STDOUT, (lostLines) =>
     logger.warn({ lostLines }, 'log lines dropped: standard output was blocked'),

@@ -1,12 +1,18 @@
-/** Memory advice: estimates how much more memory would lower the miss ratio of the cluster. */
+/**
+ * Memory advice: estimates by how much the miss ratio of the cluster would fall if the cluster had
+ * more memory.
+ */
 import { tenths } from '../lib/format.ts'
 import { MEMORY_FACTORS, type MissProjection } from '../model/miss-projection.ts'
 
-/** No advice is given below this number of reads, because the miss ratio would say little. */
+/**
+ * No memory advice is given for fewer reads than this, because the miss ratio would be unreliable.
+ */
 const MIN_READS = 1000
 /**
- * More memory is advised only if it saves this fraction of the misses and of all reads. A smaller
- * gain is within the error of the estimate.
+ * More memory is advised only if the avoided misses are at least `MIN_GAIN_OF_MISSES` of the
+ * current misses and at least `MIN_GAIN_OF_READS` of all reads. A smaller gain is within the error
+ * of the estimate.
  */
 const MIN_GAIN_OF_MISSES = 0.05
 const MIN_GAIN_OF_READS = 0.001
@@ -20,7 +26,8 @@ interface Size {
 export interface MemoryAdvice {
   readonly missRatio: number
   /**
-   * The projected miss ratio with `factor` times the memory in each member, as far as it is known.
+   * The projected miss ratios if each member had `factor` times its memory. Factors for which no
+   * projection is available yet are left out.
    */
   readonly sizes: readonly Size[]
   readonly text: string
@@ -31,7 +38,10 @@ export interface MemoryAdvice {
 /** Returns the command that gives each member `factor` times its memory. */
 export type ResizeCommand = (factor: number) => string
 
-/** Combines the projected misses of all members into advice. `null` while too little is known. */
+/**
+ * Combines the miss projections of all members into advice on the memory size. Returns `null` if
+ * there have been too few reads, or if no projection is available yet.
+ */
 export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: ResizeCommand): MemoryAdvice | null {
   if (members.reduce((sum, { reads }) => sum + reads, 0) < MIN_READS) return null
   // Add up rates, not counts, because the members have measured over periods of different length.
@@ -50,7 +60,10 @@ export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: 
   return { missRatio, sizes, text: textOf(missRatio, sizes, advised), command }
 }
 
-/** Chooses twice the memory if that lowers the misses enough, else the first size that does. */
+/**
+ * Chooses the memory size to advise: twice the current memory if that avoids enough misses, and
+ * otherwise the smallest size that does. `now` is the current miss ratio.
+ */
 function advisedSize(now: number, sizes: readonly Size[]): Size | undefined {
   const better = sizes.filter(
     ({ missRatio }) => now - missRatio >= Math.max(MIN_GAIN_OF_READS, MIN_GAIN_OF_MISSES * now),

@@ -11,8 +11,8 @@ import { Histogram } from './histogram.ts'
 
 const PREFIX = 'jackdaw_'
 /**
- * Sampling interval of the event loop delay in ms. The default of 10 costs half a percent of a core
- * while idle.
+ * The interval in ms at which the event loop delay is sampled. The default of 10 ms would cost an
+ * idle process half a percent of a core.
  */
 const EVENT_LOOP_PRECISION_MS = 100
 
@@ -50,8 +50,8 @@ export class Metrics {
   }
 
   /**
-   * Registers a number that never decreases. `labels` has the label names of the samples that
-   * `read` returns.
+   * Registers a counter, a number that never decreases. `labels` lists the label names of the
+   * samples that `read` returns.
    */
   counter(name: string, help: string, read: Read, labels: readonly string[] = []): void {
     if (!name.endsWith('_total')) throw new RangeError(`the counter ${name} does not end with _total`)
@@ -71,8 +71,8 @@ export class Metrics {
     checkName(name)
     this.#described.push({ name, kind: 'histogram', help, labels })
     const histogram = new Histogram(name, labels, bounds)
-    // Register a plain object, because the registry only calls `get()`. The histogram of
-    // prom-client would sort and hash its labels for every observation.
+    // Register a plain object instead of prom-client's own histogram, which would sort and hash its
+    // labels for every observation. That works because the registry only calls `get()`.
     const metric = {
       name,
       get: async () => ({ name, help, type: 'histogram', aggregator: 'sum', values: histogram.collect() }),

@@ -12,7 +12,8 @@ import type { RefusedClient, RefusedCommand } from './top/top-report.ts'
 
 export interface Refusal extends Pick<RefusedCommand, 'protocol' | 'command' | 'code' | 'reason'> {
   /**
-   * True if `command` is an unknown name from the client. The metric then uses the label `unknown`.
+   * True if `command` is not a known command, but arbitrary text from the client. The metric then
+   * uses the label `unknown`, so that clients cannot create unlimited label values.
    */
   readonly isUnknown?: boolean
   readonly inScript?: boolean
@@ -77,7 +78,7 @@ export class RefusalLog {
     return [...this.#rows.values()].filter(({ lastMs }) => nowMs - lastMs < KEPT_MS).sort(latestFirst)
   }
 
-  /** The number of errors in `rows` that are not routine. */
+  /** The number of errors of the last hour, not counting routine errors such as redirects. */
   get unexpected(): number {
     return this.rows().reduce((sum, { count, isRoutine }) => sum + (isRoutine ? 0 : count), 0)
   }
@@ -95,7 +96,10 @@ export class RefusalLog {
   }
 }
 
-/** Adds up the rows of several members. The most frequent comes first. */
+/**
+ * Merges the error rows of several members, adding up equal ones. The most frequent error comes
+ * first.
+ */
 export function sumRefusals(rows: readonly RefusedCommand[]): RefusedCommand[] {
   const groups = Map.groupBy(rows.toSorted(latestFirst), idOf)
   return [...groups.values()].map((group) => group.reduce(merged)).sort((a, b) => b.count - a.count)

@@ -23,13 +23,13 @@ export interface FinishedRequest extends Pick<SlowRequest, 'protocol' | 'command
   readonly args?: readonly string[] | undefined
   /** The client's name in the slow log. Default: the name of the protocol. */
   readonly clientName?: string
-  /**
-   * The durations of the request's phases. The caller has updated them at the end of the request.
-   */
+  /** The durations of the request's phases. The caller must update them when the request ends. */
   readonly timing: Timing
   /** The status code of HTTP or gRPC. */
   readonly status?: number | undefined
-  /** Headers or metadata, for `traceparent` and `tracestate`. */
+  /**
+   * The HTTP headers or gRPC metadata of the request. Tracing reads `traceparent` and `tracestate`.
+   */
   readonly headers?: Readonly<Record<string, unknown>>
 }
 
@@ -47,8 +47,8 @@ export class RequestLog {
   readonly slowLog = new SlowLog()
   readonly refusals: RefusalLog
   /**
-   * Protocol servers need not call `add` for a faster request, unless tracing is on and the request
-   * has a `traceparent`.
+   * Protocol servers may skip `add` for a request that took less than this time, unless tracing is
+   * on and the request has a `traceparent`.
    */
   thresholdMs = 0
   readonly #clock: Clock
@@ -101,8 +101,8 @@ export class RequestLog {
   }
 
   /**
-   * Records only the spans of a request, without an entry in the slow log. HTTP uses this for
-   * requests with Redis commands, because each command is logged separately.
+   * Records only the trace spans of a request, without a log entry. Used for a request that
+   * contains several commands, each of which is passed to `add` separately.
    */
   trace(request: FinishedRequest): void {
     this.#spans?.record(request)

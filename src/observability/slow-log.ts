@@ -10,7 +10,10 @@ import type { Phases } from '../model/timing.ts'
 /** Keys and arguments are cut at this length, as in Redis. */
 export const MAX_LOGGED_BYTES = 128
 
-/** The slowest request of a second is kept for this many seconds that had a slow request. */
+/**
+ * Limit for `SlowLog.peaks`, which keeps the slowest request of each second that had a slow
+ * request.
+ */
 const MAX_PEAKS = 900
 
 export interface SlowRequest {
@@ -43,7 +46,7 @@ export class SlowLog {
     return this.#entries.length
   }
 
-  /** The slowest request of each second that had one, the oldest first. */
+  /** For each second that had a slow request: the slowest request of that second. Oldest first. */
   get peaks(): readonly Omit<SlowRequest, 'id'>[] {
     return this.#peaks
   }
@@ -58,8 +61,8 @@ export class SlowLog {
   }
 
   /**
-   * Adds an entry and returns its ID. Must be cheap: under overload, every forwarded request is
-   * slow.
+   * Adds an entry and returns its ID. This method must be cheap, because under overload every
+   * forwarded request is slow enough to be logged.
    */
   add(request: Omit<SlowRequest, 'id'>): number {
     this.#entries.push(request)

@@ -32,7 +32,7 @@ import type { FinishedRequest, SpanRecorder } from './request-log.ts'
 
 const EXPORTERS = { 'http/protobuf': ProtobufExporter, 'http/json': JsonExporter, grpc: GrpcExporter }
 const WARNING_INTERVAL_MS = 60_000
-/** How long a stopping member waits for the collector to take the last spans. */
+/** How long a stopping member waits for the OpenTelemetry collector to accept the last spans. */
 const CLOSE_MS = 500
 /**
  * The gRPC status codes that mark a span as failed: UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED,
@@ -99,8 +99,8 @@ export class Tracing implements SpanRecorder {
   }
 
   /**
-   * Creates a child span for each phase. The span `forward` encloses the work of the primary, with
-   * half of the network time before and half after it.
+   * Creates a child span for each phase of a request. The span `forward` encloses the work of the
+   * primary. The network time is assumed to be split equally before and after that work.
    */
   #recordPhases(
     request: Span,

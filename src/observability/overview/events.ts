@@ -6,7 +6,7 @@
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
 
 export type EventKind =
-  /** A process of a member was seen for the first time. */
+  /** A new process of the member was seen: the member has started or restarted. */
   | 'started'
   /** The member left as planned. */
   | 'stopped'
@@ -14,7 +14,7 @@ export type EventKind =
   | 'failed'
   /** All slots of the member are in sync for the first time. */
   | 'ready'
-  /** The member became primary of slots that had none. */
+  /** The member became the primary of slots that had no primary. */
   | 'took-over'
   /** No replica was in sync for some of the slots that the member took over. */
   | 'lost'
@@ -27,7 +27,10 @@ export interface EventRecord {
   readonly kind: EventKind
   /** The name of the member that the event is about. */
   readonly member: string
-  /** When the event began and when it was last extended, in ms of cluster time. */
+  /**
+   * When the event began, and when the latest occurrence that was merged into it happened. Both are
+   * in ms of cluster time.
+   */
   readonly ms: number
   readonly untilMs: number
   /** The number of slots that the event affects, or 0. */
@@ -51,7 +54,10 @@ const SAME_EVENT_MS = 5000
  * Events of the same kind on several members are shown as one if they are at most this far apart.
  */
 const TOGETHER_MS = 10_000
-/** A takeover of slots is attributed to a member's failure if it follows within this time. */
+/**
+ * If a member takes over slots within this time after another member's failure, the console
+ * describes that as a failover from the failed member.
+ */
 const FAILOVER_MS = 30_000
 
 export class EventLog {
@@ -63,7 +69,8 @@ export class EventLog {
   }
 
   /**
-   * Records an event. If a recent record has the same kind and member, extends that one instead.
+   * Records an event. If a recent record has the same kind and member, the event is merged into
+   * that record instead.
    */
   add(kind: EventKind, member: string, ms: number, slots: number = 0): void {
     const at = this.#records.findLastIndex((record) => isSame(record, kind, member, ms))

@@ -3,7 +3,10 @@ import { FIGURES, type Sample, STEP_MS } from './history.ts'
 import type { Forwarding } from './overview-types.ts'
 
 const PERIOD_MS = 60_000
-/** If a smaller share of the requests is forwarded, the console shows no hint. */
+/**
+ * The console shows advice on how to forward fewer requests only if at least this share of the
+ * requests is forwarded.
+ */
 const HINT_SHARE = 0.2
 
 export interface ForwardingInput {

@@ -9,24 +9,34 @@ export const STEP_MS = 5000
 /** The number of samples that span 15 minutes, including both ends. */
 export const KEPT_SAMPLES = 181
 /**
- * A late sample fills at most this many missed steps. After a longer pause, the history has a gap.
+ * If a sample is taken late, it is also used for up to this many missed sampling intervals. After a
+ * longer pause, the history has a gap.
  */
 const MOST_LATE_STEPS = 6
 
-/** Counters since the start of the process, and current values. */
+/**
+ * The input for one sample: counters that grow from the start of the process, and current values
+ * such as the number of keys.
+ */
 export interface Counters {
   /** Requests of clients by protocol. */
   readonly requests: Readonly<Record<Protocol, number>>
   readonly gets: number
   readonly hits: number
-  /** Requests for keys: executed here, sent to another member, and sent to another zone. */
+  /**
+   * The numbers of requests for keys that were executed on this member, forwarded to another
+   * member, and forwarded to a member in another zone.
+   */
   readonly local: number
   readonly forwarded: number
   readonly crossZone: number
   readonly misses: Readonly<Record<MissReason, number>>
   readonly expired: number
   readonly evicted: number
-  /** The number of requests in each duration bucket. The `History` constructor gets the bounds. */
+  /**
+   * A histogram of request durations: the number of requests in each bucket. The bounds of the
+   * buckets are passed to the `History` constructor.
+   */
   readonly durations: readonly number[]
   /** Processor time in ms. */
   readonly cpuMs: number
@@ -40,8 +50,9 @@ const PROTOCOLS = ['http', 'resp', 'text', 'grpc'] as const
 type Protocol = (typeof PROTOCOLS)[number]
 
 /**
- * The figures of a sample, in the order of `Sample`. Rates are per second. `p50` and `p99` are in
- * ms, and `null` without requests. `keys` are those of primary slots. `cpu` is a share of one core.
+ * The names of the figures in a `Sample`, in order. Rates are per second. The latencies `p50` and
+ * `p99` are in ms, and `null` if there were no requests. `keys` counts only primary slots. `cpu` is
+ * a share of one core.
  */
 export const FIGURES = [
   ...PROTOCOLS,
@@ -75,7 +86,7 @@ export class History {
     this.#bounds = bounds
   }
 
-  /** Adds a sample if a new step has begun. `nowMs` is cluster time. */
+  /** Takes a sample if a new sampling interval (`STEP_MS`) has begun. `nowMs` is cluster time. */
   tick(nowMs: number, read: () => Counters): void {
     const step = Math.floor(nowMs / STEP_MS)
     const last = this.#last
@@ -83,7 +94,8 @@ export class History {
     const counters = read()
     if (last !== null) {
       const figures = this.#figures(last.counters, counters, (nowMs - last.ms) / 1000)
-      // A busy member can be late. The sample then applies to all steps since the last one.
+      // A busy member may have missed some sampling intervals. Fill them with the same figures,
+      // which are averages over that whole time.
       const first = Math.max(Math.floor(last.ms / STEP_MS) + 1, step - MOST_LATE_STEPS)
       for (let at = first; at <= step; at++) this.#samples.push([at, ...figures])
       this.#samples = this.#samples.slice(-KEPT_SAMPLES)
@@ -91,13 +103,19 @@ export class History {
     this.#last = { counters, ms: nowMs }
   }
 
-  /** Adds the samples of an earlier process with the same name, which another member has kept. */
+  /**
+   * Restores the history from before this member's restart, from samples that another member has
+   * kept.
+   */
   restore(samples: readonly Sample[]): void {
     const first = this.#samples[0]?.[0] ?? Number.POSITIVE_INFINITY
     this.#samples = [...samples.filter(([at]) => at < first), ...this.#samples].slice(-KEPT_SAMPLES)
   }
 
-  /** The samples after a step, the oldest first. */
+  /**
+   * Returns the samples whose step number (time divided by `STEP_MS`) is above `step`, oldest
+   * first.
+   */
   after(step: number): readonly Sample[] {
     return this.#samples.filter(([at]) => at > step)
   }

@@ -17,14 +17,20 @@ import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
 /**
- * How often a member fetches the figures of the others, so that they survive a member's failure.
+ * How often a member fetches the monitoring figures of the other members, so that a member's
+ * history is still available after that member fails.
  */
 const GATHER_MS = STEP_MS
 const ASK_MS = 1000
-/** Evictions are reported as a new `full` event if there were none for this long. */
+/**
+ * An eviction starts a new `full` event only if there were no evictions for this long before it.
+ */
 const EVICTION_PAUSE_MS = 10 * 60_000
 
-/** The slots that this member has taken over, found lost and transferred since its start. */
+/**
+ * The numbers of slots that this member, since its start, has taken over in a failover, has taken
+ * over without their data, and has transferred to others.
+ */
 export interface SlotCounters {
   readonly failedOver: number
   readonly lost: number
@@ -33,8 +39,8 @@ export interface SlotCounters {
 
 interface Answer extends MemberFigures {
   /**
-   * The samples that the responder has kept of the caller. They are sent on the caller's first
-   * request, so that its history survives a restart.
+   * The caller's own samples, as the responding member has kept them. They are sent only in
+   * response to the caller's first request, so that the caller regains its history after a restart.
    */
   readonly yours: readonly Sample[]
 }
@@ -49,7 +55,7 @@ export interface MonitorParts {
   readonly version: string
   /** The number of replicas that each slot should have. */
   readonly replicas: number
-  /** How old the data of a read may be by default. */
+  /** The default for how stale a replica may be to answer a read. */
   readonly maxStaleMs: number
   /** Upper bounds of the buckets of `Counters.durations`, in seconds. */
   readonly bounds: readonly number[]
@@ -58,7 +64,8 @@ export interface MonitorParts {
   readonly projection: () => MissProjection
   readonly resizeCommand: ResizeCommand
   /**
-   * Returns the members that answer gossip probes but to which no data gets through (wrong MTU).
+   * Returns the members that answer gossip probes but cannot be sent any data. The usual cause is a
+   * wrong MTU, which makes the network drop large packets.
    */
   readonly stalled: () => readonly string[]
   readonly refusals: Pick<RefusalLog, 'unexpected'>
@@ -100,7 +107,8 @@ export class Monitor {
   }
 
   /**
-   * Builds the overview of the cluster, with the samples after `afterStep`. Takes up to a second.
+   * Builds the overview of the cluster. It includes only the samples with a step number above
+   * `afterStep`. Takes up to a second.
    */
   overview(afterStep: number, done: (overview: Overview) => void): void {
     const { topology, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
@@ -187,7 +195,8 @@ export class Monitor {
       members.set(name, id)
       const before = this.#members.get(name)
       if (before === id) continue
-      // Use the generation, which is the start time of the process, so all members report one time.
+      // Date the event with the member's generation, which is the start time of its process. All
+      // members then report the same time for this start.
       if (isLive({ state })) this.#events.add('started', name, generation)
       else if (before !== undefined) this.#events.add(state === 'dead' ? 'failed' : 'stopped', name, nowMs())
     }

@@ -7,7 +7,7 @@ import type { Sample } from './history.ts'
 export interface RunningCopy {
   readonly to: string
   /**
-   * The number of slots to synchronise since the copy began, and how many of them are in sync now.
+   * The progress of syncing a replica: the total number of slots to sync, and how many are done.
    */
   readonly slots: number
   readonly done: number
@@ -22,7 +22,10 @@ export interface MemberFigures {
   readonly copies: readonly RunningCopy[]
   readonly refused: number
   readonly projection: MissProjection
-  /** The members that answer this member's gossip probes, but to which no data gets through. */
+  /**
+   * The members that answer this member's gossip probes but cannot be sent any data, usually
+   * because of a wrong MTU.
+   */
   readonly stalled: readonly string[]
 }
 
@@ -39,8 +42,8 @@ export interface ShownMember {
   readonly version: string
   readonly slots: number
   /**
-   * The member's latest figures, as the charts end with them. `null` if it is down or has no
-   * sample.
+   * The member's latest figures, which match the last point of the charts. `null` if the member is
+   * down or has no sample.
    */
   readonly keys: number | null
   readonly requests: number | null
@@ -63,7 +66,10 @@ export interface ShownCopy extends RunningCopy {
   readonly leftMs: number | null
 }
 
-/** `warn`: the next failure can lose keys. `bad`: a member is down, or keys are not served. */
+/**
+ * The health level of the cluster. `warn`: the next failure can lose keys. `bad`: a member is down,
+ * or some keys are not served.
+ */
 export type Level = 'ok' | 'warn' | 'bad'
 
 export interface Verdict {
@@ -91,20 +97,28 @@ export interface Overview {
   readonly verdict: Verdict
   readonly members: readonly ShownMember[]
   readonly slots: readonly SlotGroup[]
-  /** The slot ranges without an in-sync replica, as first and last slot. Long lists are cut. */
+  /**
+   * The slot ranges without an in-sync replica, as first and last slot. A long list is truncated.
+   */
   readonly uncopied: readonly (readonly [from: number, to: number])[]
   readonly copies: readonly ShownCopy[]
   /** The share of forwarded requests. `null` if there were no requests in the last minute. */
   readonly forwarding: Forwarding | null
-  /** Whether more memory would lower the misses. `null` while too little is known. */
+  /**
+   * Advice on whether more memory would lower the miss ratio. `null` until there is enough data.
+   */
   readonly advice: MemoryAdvice | null
   readonly events: readonly ShownEvent[]
   /**
-   * The number of errors that clients got in the last hour, without routine ones. `TOP` lists them.
+   * The number of errors that clients got in the last hour, not counting expected errors such as
+   * redirects. `TOP` lists the errors.
    */
   readonly refused: number
   readonly stepMs: number
-  /** The names of the values in each sample, which follow its step number. */
+  /**
+   * The names of the values in a sample. Each sample is an array of its step number, followed by
+   * these values in this order.
+   */
   readonly figures: readonly string[]
   readonly samples: Readonly<Record<string, readonly Sample[]>>
 }

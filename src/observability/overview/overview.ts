@@ -20,7 +20,10 @@ export interface OverviewInput {
   readonly replicas: number
   readonly maxStaleMs: number
   readonly nowMs: number
-  /** The overview includes only samples after this step. The console has the earlier ones. */
+  /**
+   * The overview includes only samples with a higher step number, because the console already has
+   * the earlier samples.
+   */
   readonly afterStep: number
   readonly resizeCommand: ResizeCommand
 }
@@ -31,7 +34,8 @@ export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
-  // Use the step before the latest, as the charts do. Some members may not have sampled the latest.
+  // Use the second newest sampling step, as the charts do, because some members may not have taken
+  // the newest sample yet.
   const step = samples.reduce((latest, [at]) => Math.max(latest, at), 0) - 1
   const members = report.members
     .filter(({ state }) => state !== 'left')
@@ -43,7 +47,7 @@ export function overviewOf(input: OverviewInput): Overview {
     return state === 'down' || own === undefined ? [] : { name, ...own }
   })
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
-  // Ignore the reports of members that do not respond, because they are outdated.
+  // Ignore what members that do not respond have reported earlier, because it is outdated.
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
   const stalled = [...new Set(responding.flatMap(({ name }) => figures.get(name)?.stalled ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>

@@ -4,9 +4,9 @@
  */
 
 /**
- * Returns the quantile `share`, from 0 to 1. `counts` has one number for each upper bound in
- * `bounds` and one for larger values. Returns `null` without measurements, and at most the largest
- * bound.
+ * Returns the quantile given by `share`, such as 0.99 for the 99th percentile. `counts` has one
+ * count for each upper bound in `bounds`, and a last count for larger values. The result never
+ * exceeds the largest bound. It is `null` if all counts are 0.
  */
 export function quantileOf(share: number, counts: readonly number[], bounds: readonly number[]): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0)

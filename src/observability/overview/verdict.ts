@@ -1,6 +1,7 @@
 /**
  * Verdict: whether every key is served and would survive the failure of a member, and whether a
- * rolling update may start. Computed from the figures that the console shows below it.
+ * rolling update may start. The verdict is computed from the same figures that the console's
+ * overview page shows.
  */
 
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
@@ -12,7 +13,10 @@ export interface VerdictInput {
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
-  /** The members that answer gossip probes, but to which no data gets through. */
+  /**
+   * The members that answer gossip probes but cannot be sent any data, usually because of a wrong
+   * MTU.
+   */
   readonly stalled: readonly string[]
 }
 
@@ -58,7 +62,7 @@ interface Facts {
   readonly total: number
   readonly unserved: number
   readonly uncopied: number
-  /** The keys that the failure of one more member can lose. */
+  /** An estimate of the most keys that would be lost if one more member failed. */
   readonly lost: number
   readonly down: readonly string[]
   readonly unready: readonly ShownMember[]
@@ -148,7 +152,10 @@ function summaryOf(facts: Facts): Summary {
   }
 }
 
-/** Estimates the most keys that any one primary has in these slots. Assumes evenly filled slots. */
+/**
+ * Estimates how many keys each primary has in the slots of `groups`, and returns the largest
+ * number. Assumes that a member's keys are spread evenly over its slots.
+ */
 function keysOf(groups: readonly SlotGroup[], members: readonly ShownMember[]): number {
   const keys = members.map((member) => {
     const slots = groups.reduce((sum, group) => sum + (group.primary === member.name ? group.slots : 0), 0)

@@ -4,8 +4,8 @@ import type { Named } from './top-report.ts'
 
 const MAX_NAME_BYTES = 256
 /**
- * Matches the first one or two segments of a key, each with its separator. The first may also begin
- * with a separator, as in `/api/` and Django's `:1:`.
+ * Matches the first one or two segments of a key, each with its trailing separator (`:`, `/` or
+ * `|`). The first segment may also begin with a separator, as in `/api/` and Django's `:1:`.
  */
 const SEGMENTS = /^(.[^:/|]*[:/|]+)([^:/|]+[:/|]+)?/s
 /** The fallback for keys without `:`, `/` or `|`: a leading word that ends with `-`, `_` or `.`. */

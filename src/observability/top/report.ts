@@ -20,8 +20,9 @@ export interface MemberTop {
 }
 
 /**
- * A prefix of two segments is shown only if it has this share of the total. Most smaller ones
- * contain an ID, such as `user:42:`.
+ * A prefix of two segments is shown only if it accounts for at least this share of the total
+ * traffic or memory. Most prefixes below that share contain an ID, such as `user:42:`, and would
+ * clutter the report.
  */
 const MIN_NESTED_SHARE = 0.05
 
@@ -74,7 +75,8 @@ export function reportOf(
       .sort((a, b) => b.bytes - a.bytes)
       .slice(0, SHOWN_ROWS),
     slowest: slowestOf(members.flatMap(({ slowest }) => slowest)),
-    // A rare error can matter most, so more rows are shown than in the other lists.
+    // Show more rows for unexpected errors than in the other lists, because a rare error can be the
+    // most important one.
     refused: [
       ...refused.filter(({ isRoutine }) => !isRoutine).slice(0, SENT_ROWS),
       ...refused.filter(({ isRoutine }) => isRoutine).slice(0, SHOWN_ROWS),

@@ -12,20 +12,26 @@ import { nameOf, prefixesOf } from './key-names.ts'
 import { SENT_ROWS, SHOWN_ROWS, SURVEY_PAUSE_MS, SURVEY_STEPS } from './options.ts'
 import { type Row, sumRows, Tally } from './tally.ts'
 
-/** The typical memory of an entry's header and its part of the indexes. */
+/**
+ * An estimate of the memory that an entry needs besides its key and value: its header and its share
+ * of the indexes.
+ */
 const OVERHEAD_BYTES = 64
 /**
- * The pause between two surveys is at least `MIN_REST_MS`, and `REST_FACTOR` times the duration of
- * the last survey.
+ * The pause between two surveys is `REST_FACTOR` times the duration of the last survey, but at
+ * least `MIN_REST_MS`.
  */
 const MIN_REST_MS = 1000
 const REST_FACTOR = 4
-/** If the next survey starts this much later than it was due, the old result is no longer shown. */
+/**
+ * Surveys start only on request. If the next survey starts more than this time after it was due,
+ * the previous result is outdated, and an estimate from the running survey is shown instead.
+ */
 const OUTDATED_MS = 5000
 
 export interface SurveyParts {
   readonly clock: Clock
-  /** Returns the cluster time in ms since 1970, which decides about expiry. */
+  /** Returns the cluster time in ms since 1970, against which the expiry of entries is checked. */
   readonly nowMs: () => number
   readonly isPrimary: (slot: number) => boolean
   /** The part of the store that a survey reads. */
@@ -36,7 +42,10 @@ export interface SurveyParts {
 }
 
 export interface SurveyFigures {
-  /** The number of all entries, and of those that were examined. Other figures are scaled up. */
+  /**
+   * The total number of entries, and the number that the survey has examined so far. `bytes` and
+   * `prefixes` are extrapolated from the examined entries to all entries.
+   */
   readonly entries: number
   readonly examined: number
   readonly bytes: number
@@ -56,7 +65,10 @@ export class Survey {
     this.#parts = parts
   }
 
-  /** The figures of a recent survey, or an estimate. Starts the next survey if it is due. */
+  /**
+   * Returns the result of the last survey if it is recent, and otherwise an estimate from the
+   * running survey. Starts the next survey if one is due.
+   */
   figures(): SurveyFigures {
     const nowMs = this.#parts.clock.now()
     if (this.#complete !== null && nowMs < this.#dueMs) return this.#complete
@@ -85,7 +97,7 @@ export class Survey {
   }
 }
 
-/** One walk over the primary slots. */
+/** One pass of the survey over all entries of this member's primary slots. */
 class Pass {
   readonly #parts: SurveyParts
   readonly #prefixes = new Tally({ total: 0, keys: 0, keysWithoutTtl: 0 })

@@ -36,7 +36,10 @@ export class Tally<Field extends string> {
   }
 }
 
-/** Adds up rows with the same name and multiplies them by `factor`. The largest comes first. */
+/**
+ * Adds up rows with the same name, and multiplies the sums by `factor`. The result is sorted by
+ * `total`, largest first.
+ */
 export function sumRows<Field extends string>(rows: readonly Row<Field>[], factor: number = 1): Row<Field>[] {
   const sums = new Map<string, Figures<Field>>()
   for (const [name, figures] of rows) {

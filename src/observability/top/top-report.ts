@@ -6,9 +6,12 @@
 import type { MissReason } from '../../model/removal-reason.ts'
 import type { MemoryAdvice } from '../memory-advice.ts'
 
-/** A key or a prefix. The empty prefix stands for the keys that have none. */
+/** A key or a key prefix in a report. The empty prefix stands for all keys without a prefix. */
 export interface Named {
-  /** The key or prefix as UTF-8. A name of 256 bytes or more is cut there and ends with `…`. */
+  /**
+   * The key or prefix as UTF-8. A name of 256 bytes or more is truncated to 256 bytes, followed by
+   * `…`.
+   */
   readonly name: string
   readonly database: number
 }
@@ -33,7 +36,7 @@ export interface HotKey extends Named, Rates {
 
 export interface MissedKey extends Named {
   readonly misses: number
-  /** The reason of most of these misses. */
+  /** The most frequent reason for the misses of this key. */
   readonly reason: MissReason
 }
 
@@ -58,7 +61,10 @@ export interface ClientGroup {
   /** The name of `CLIENT SETNAME`, or the library, or the `User-Agent`. May be empty. */
   readonly name: string
   readonly connections: number
-  /** Requests per second in a report. For a single connection, the number of new requests. */
+  /**
+   * In a report, the requests per second. In the raw figures that a single connection provides, the
+   * number of requests since these figures were last collected.
+   */
   readonly requests: number
   /** The memory of waiting requests, and of responses that the client has not read. */
   readonly bufferedBytes: number
@@ -75,7 +81,7 @@ export interface SlowCommand {
   readonly key: string
   readonly client: string
   readonly durationMs: number
-  /** This and the next fields divide the duration into the `Phases` of the request. */
+  /** This field and the next three break `durationMs` down into the phases of the request. */
   readonly queueMs: number
   readonly forwardMs: number
   readonly executeMs: number
@@ -97,13 +103,19 @@ export interface RefusedCommand {
   readonly code: string
   /** The text of the latest error, without values. */
   readonly reason: string
-  /** True for errors that clients expect, such as a redirect or the answer to a feature probe. */
+  /**
+   * True for errors that clients expect and handle, such as a redirect, or the error for a command
+   * that a client library only tries in order to detect a feature.
+   */
   readonly isRoutine: boolean
   /** The number of errors between `firstMs` and `lastMs`, which are in ms since 1970. */
   readonly count: number
   readonly firstMs: number
   readonly lastMs: number
-  /** The last five clients that got the error. Clients of forwarded scripts are not listed. */
+  /**
+   * The last five clients that got the error. A client is not listed if the error occurred in a
+   * script that was forwarded to another member.
+   */
   readonly clients: readonly RefusedClient[]
 }
 
@@ -119,10 +131,14 @@ export interface TopReport {
   readonly missedKeys: readonly MissedKey[]
   /** The share of the keys that was examined for `bytes`, `memory` and `largestKeys`, 0 to 1. */
   readonly examined: number
-  /** The memory of all keys, counted as in `PrefixMemory`. */
+  /**
+   * The memory of all keys and values, with an estimate for the indexes. Replicas are not counted.
+   */
   readonly bytes: number
   readonly memory: readonly PrefixMemory[]
-  /** Whether more memory would lower the misses. `null` while too little is known. */
+  /**
+   * Advice on whether more memory would lower the miss ratio. `null` until there is enough data.
+   */
   readonly advice: MemoryAdvice | null
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]

@@ -1,6 +1,7 @@
 /**
- * Top: what keeps the cluster busy and what fills it. Each member knows its own traffic and surveys
- * its own keys. The member that is asked for a report calls the others.
+ * Top: reports which keys, prefixes and clients cause the most traffic and use the most memory.
+ * Each member measures its own traffic and surveys its own keys. The member that is asked for a
+ * report collects the figures of the others.
  */
 
 import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'

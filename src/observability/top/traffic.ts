@@ -34,7 +34,8 @@ export interface TrafficParts {
 }
 
 /**
- * The traffic of one member. All figures are per second, except clients' connections and buffers.
+ * The traffic of one member. All figures are rates per second, except for each client's number of
+ * connections and buffered bytes.
  */
 export interface TrafficFigures {
   readonly operations: number
@@ -61,7 +62,8 @@ class Window {
 
 export class Traffic {
   /**
-   * The misses since the start, by sampled reason. Their sum is exact, and at most a second behind.
+   * The number of misses since the start, by reason. The split between the reasons is estimated
+   * from samples. The total is exact, and at most a second behind.
    */
   readonly misses: Record<MissReason, number> = { ...NO_MISSES }
   readonly #parts: TrafficParts
@@ -87,7 +89,10 @@ export class Traffic {
     this.#timer?.cancel()
   }
 
-  /** Returns the rates over the previous and the current window. O(connections). */
+  /**
+   * Returns the traffic rates, averaged over the previous and the current counting period
+   * (`WINDOW_MS` each). O(connections).
+   */
   figures(): TrafficFigures {
     const [previous, current] = [this.#previous, this.#current]
     const perSecond = 1000 / Math.max(RESTART_MS, this.#parts.clock.now() - previous.beganMs)
