@@ -25,8 +25,8 @@ import { UserCache } from '../requests/user-cache.ts'
 import { certificateName } from './client-tls.ts'
 
 /**
- * The permission of a request that contains Redis commands: the client must log in, and each
- * command is checked separately.
+ * The permission for a request that carries Redis commands. The client only has to be logged in,
+ * because each command is checked separately.
  */
 export const EACH_COMMAND = 'each command'
 
@@ -57,17 +57,19 @@ export interface ClientLoginParts {
 }
 
 /**
- * Called with `null` if the client may go on. After a failed login, the call is delayed up to 10 s.
+ * Called with `null` if the client may proceed, else with an error. After a failed login, the call
+ * is delayed by up to 10 s to slow down password guessing.
  */
 export type LoginDone = (error: CacheError | null) => void
 
-/** The permissions with which a request has begun. */
+/** The permissions that a request had when it began. */
 export interface Grant {
-  /** The cache as the user may use it. */
+  /** A view of the cache that enforces the user's permissions. */
   readonly cache: UserCache
   /**
-   * Call this after each change of the users while a request is in progress. Returns an error if
-   * the user has lost a permission. The request must then end without a result.
+   * Checks whether the user has lost a permission since the request began, and if so returns an
+   * error. The request must then end without a result. Call this whenever the users are reloaded
+   * while a request is in progress.
    */
   loss(): CacheError | null
 }
@@ -80,7 +82,10 @@ export class ClientLogin {
   readonly #certificateName: string
   /** The `AccessControl.version` for which `#grant` was computed. */
   #version: number | null = null
-  /** The last accepted header, and the version of the users that accepted it. */
+  /**
+   * The last `Authorization` header that was accepted, and the `AccessControl.version` at that
+   * time. While both stay the same, the password is not hashed again.
+   */
   #header: string | undefined
   #headerVersion: number | null = null
   /** The name of the user who has logged in. `null` without a login. */
@@ -121,7 +126,10 @@ export class ClientLogin {
     this.#finish(this.#parts.access.login(name, password, this.#isLocal), name, done)
   }
 
-  /** Logs in with the header of a request and checks the permission. */
+  /**
+   * Logs in with the `Authorization` header of a request, and checks that the user has
+   * `permission`.
+   */
   authorize(header: string | undefined, permission: Permission | null, done: LoginDone): void {
     if (permission === null) {
       done(null)
@@ -170,7 +178,8 @@ export class ClientLogin {
   }
 
   /**
-   * The user of a client that has not logged in: the one in its certificate, or else the default.
+   * Returns the user for a client that has not logged in: the user named in its TLS certificate, or
+   * else the default user.
    */
   #anonymous(): User | null {
     const { access } = this.#parts
@@ -210,7 +219,8 @@ export class ClientLogin {
   }
 
   /**
-   * The error for a client without a user. In protected mode, it says that no login is possible.
+   * The error for a client that may not proceed without a login. In protected mode, no login is
+   * possible, and the message says how to configure one.
    */
   #loginRequired(): CacheError {
     const { configured, whyLoginIsRequired } = this.#parts.access

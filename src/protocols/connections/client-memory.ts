@@ -35,17 +35,20 @@ export interface MemoryClient {
   /** The name that the client has given itself, for example with `CLIENT SETNAME`. */
   readonly name?: string
   /**
-   * The number of requests since the connection was opened. `TOP` omits connections without any.
+   * The number of requests since the connection was opened. `TOP` omits connections without
+   * requests.
    */
   readonly requests?: number
   /**
    * Frees the connection's buffers and closes it. `reason` is sent to the client if the protocol
-   * allows that. May be called during `ClientAccount.update` of any connection.
+   * allows that. May be called synchronously whenever any connection, even another one, reports its
+   * memory with `ClientAccount.update`.
    */
   evict(reason: string): void
   /**
-   * Updates the account, because a socket does not report every write that has ended. Returns the
-   * number of bytes that were sent since the connection was opened.
+   * Reports the connection's current output size to its account, which may be outdated because a
+   * socket does not signal every completed write. Returns the number of bytes sent since the
+   * connection was opened.
    */
   measureOutput(): number
   /**
@@ -58,13 +61,14 @@ export interface MemoryClient {
 export interface ClientMemoryLimits {
   /** The memory limit of a single connection. */
   readonly connectionBytes: number
-  /** The budget of all connections together. */
+  /** The memory budget of all client connections together. */
   readonly totalBytes: number
 }
 
 /**
- * When the input of all clients exceeds this fraction of the budget, connections whose input grows
- * are paused. Each of them may still double its buffer once.
+ * When the buffered input of all clients exceeds this fraction of their total memory budget,
+ * reading is paused on connections whose input grows. The fraction is low because each connection
+ * may still double its input buffer once.
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
@@ -82,18 +86,25 @@ export class ClientMemory {
   readonly #holding = new Set<ClientAccount>()
   /** The paused connections, in the order in which they were paused. */
   readonly #paused = new Set<ClientAccount>()
-  /** When a connection was last resumed, or the first one was paused, by `Clock.now`. */
+  /**
+   * When a paused connection was last resumed, by `Clock.now`. If none was resumed since pausing
+   * began: when the first connection was paused.
+   */
   #resumedMs = 0
   #watching: Timer | null = null
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
-  /** The part of `outputBytes` that the budget has admitted. It never causes a client eviction. */
+  /**
+   * The part of `outputBytes` that consists of responses that were granted memory from the clients'
+   * budget. These bytes never cause a client to be evicted.
+   */
   #grantedBytes = 0
   /** The number of connections that were closed because of a memory limit. */
   evictedTotal = 0
   /**
-   * Called when a connection closes, with the request count that `collect` has not returned yet.
+   * Called when a connection closes, with its requests since the last `collect`, so that the
+   * statistics do not lose them.
    */
   onClose: (client: ClientGroup) => void = () => {}
 
@@ -104,7 +115,7 @@ export class ClientMemory {
     this.rooms = new RoomQueue(this, clock)
   }
 
-  /** Limit for one response. */
+  /** The size limit for one response, in bytes. */
   get maxResponseBytes(): number {
     return Math.max(this.limits.connectionBytes, LARGEST_RESPONSE_BYTES)
   }
@@ -130,7 +141,7 @@ export class ClientMemory {
   }
 
   /**
-   * Returns the statistics of open connections, with their requests since the last call.
+   * Returns statistics for each open connection, with its number of requests since the last call.
    * Connections without new requests are included only if `withIdle` is set. O(connections).
    */
   collect(withIdle: boolean): ClientGroup[] {
@@ -140,8 +151,8 @@ export class ClientMemory {
   }
 
   /**
-   * Called by accounts when their size has changed. O(1), plus O(accounts) for each connection that
-   * must be closed.
+   * Called by a connection's account when its memory use has changed. Pauses, resumes or closes
+   * connections as needed. O(1), plus O(connections) for each connection that must be closed.
    */
   changed(
     account: ClientAccount,
@@ -158,7 +169,8 @@ export class ClientMemory {
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
-    // More input shrinks the free budget, which can qualify a waiting request for the overdraft.
+    // Recheck the waiting requests even if memory use has grown. A response that can no longer fit
+    // into the budget at all may now be produced as the one response that is allowed to exceed it.
     this.rooms.wake()
     if (inputDelta <= 0 && stateDelta <= 0 && outputDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
@@ -170,8 +182,9 @@ export class ClientMemory {
   }
 
   /**
-   * Updates how much of a connection's unread responses the budget has admitted. A response counts
-   * as admitted if its request had reserved memory, or if it fits into the budget anyway.
+   * Updates how many bytes of a connection's unread responses are granted, and so cannot get the
+   * client evicted. A response is granted if its request had reserved memory, or if it fits into
+   * the clients' memory budget anyway.
    */
   #responsesChanged(account: ClientAccount, deltaBytes: number): void {
     this.rooms.outputChanged(account, deltaBytes)
@@ -191,7 +204,9 @@ export class ClientMemory {
   }
 
   /**
-   * While connections are paused, resumes one of them whenever none was resumed for `MAX_WAIT_MS`.
+   * While connections are paused, resumes one whenever `MAX_WAIT_MS` pass without any being
+   * resumed. So a client that stalls in the middle of a request cannot keep the others paused
+   * forever.
    */
   #watch(): void {
     this.#watching ??= this.#clock.after(this.#resumedMs + MAX_WAIT_MS - this.#clock.now(), () => {
@@ -234,8 +249,8 @@ export class ClientMemory {
   }
 
   /**
-   * Returns the connection that uses most memory, not counting admitted responses. Of equal ones,
-   * returns the one that has held memory longest.
+   * Returns the connection to evict: the one that uses most memory, not counting responses that
+   * were granted memory. In a tie, returns the connection that has held memory longest.
    */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
@@ -262,18 +277,22 @@ export class ClientAccount {
   /** The part of `outputBytes` that is responses to requests, not pushed messages. */
   responseBytes = 0
   /**
-   * The part of `responseBytes` that the budget has admitted. It never causes a client eviction.
+   * The part of `responseBytes` that was granted memory from the clients' budget. These bytes never
+   * cause the client to be evicted.
    */
   grantedBytes = 0
-  /** The reservations that the connection's requests hold for responses: their number and size. */
+  /**
+   * The number of this connection's requests that have reserved memory for their responses, and the
+   * total bytes that they have reserved.
+   */
   rooms = 0
   reservedBytes = 0
   isClosed = false
   /** The memory of the connection's subscriptions and watched keys. */
   stateBytes = 0
   /**
-   * True if the connection was paused and resumed. It is not paused again until its input is used
-   * up.
+   * True if reading from the connection was paused and then resumed. The connection is not paused
+   * again until its buffered input is used up, so that it can complete its request.
    */
   admitted = false
   #collectedRequests = 0
@@ -292,7 +311,10 @@ export class ClientAccount {
     return this.bytes - this.grantedBytes
   }
 
-  /** Whether the budget has free memory, and no waiting request has a prior claim to it. */
+  /**
+   * Whether the memory budget of all clients has free memory, and no earlier request is waiting for
+   * it.
+   */
   get hasRoom(): boolean {
     return this.#memory.rooms.isOpen
   }
@@ -325,7 +347,10 @@ export class ClientAccount {
     this.#memory.closed(this)
   }
 
-  /** Reports the memory that the connection uses. This call may close the connection. */
+  /**
+   * Reports the memory that the connection uses now. If that exceeds a limit, this connection or
+   * another one is closed during the call.
+   */
   update(inputBytes: number, outputBytes: number, stateBytes: number = 0, responseBytes: number = 0): void {
     const responseDelta = responseBytes - this.responseBytes
     const inputDelta = inputBytes - this.inputBytes

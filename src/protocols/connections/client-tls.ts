@@ -27,11 +27,17 @@ export interface ClientTlsOptions {
   readonly clientCertificates: 'none' | 'optional' | 'require'
   /** The protocol to offer in ALPN negotiation: `h2` for gRPC. */
   readonly protocol: 'h2' | 'http/1.1' | undefined
-  /** Limit for open connections, including those without a handshake. Further ones are closed. */
+  /**
+   * Limit for open connections, including those that have not finished the TLS handshake. Further
+   * connections are closed.
+   */
   readonly maxConnections: number
 }
 
-/** Time limit for the first byte, and for the rest of the handshake. */
+/**
+ * Time limit for a new connection to send its first byte, and again for the rest of the TLS
+ * handshake.
+ */
 const HANDSHAKE_MS = 30_000
 const HANDSHAKES_PER_TURN = 5
 const HANDSHAKE_RECORD = 0x16
@@ -40,7 +46,10 @@ export class ClientTls {
   readonly #options: ClientTlsOptions
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  /** Clients that have begun a handshake, in the order of their arrival. */
+  /**
+   * The sockets whose client has begun a TLS handshake that this server has not yet answered, in
+   * the order of their arrival.
+   */
   readonly #waiting: Socket[] = []
   #accept: Accept = () => {}
   /** The number of open connections without TLS. */
@@ -65,8 +74,8 @@ export class ClientTls {
         socket.destroy()
         return
       }
-      // A TLS socket cannot send a TCP reset, so it is destroyed instead. The client still notices
-      // an aborted response, because `close_notify` is missing.
+      // A TLS socket cannot send a TCP reset, so it is destroyed instead. The client can still tell
+      // that a response was aborted, because it gets no TLS `close_notify`.
       socket.resetAndDestroy = () => socket.destroy()
       this.#accept(socket)
     })
@@ -103,7 +112,8 @@ export class ClientTls {
     socket.on('error', () => socket.destroy())
     const timer = clock.after(HANDSHAKE_MS, () => {
       socket.off('readable', begin)
-      // A TLS client sends at once, so this silent client is an idle one without TLS.
+      // A TLS client begins its handshake right after connecting. So a client that has sent nothing
+      // for this long is an idle client without TLS.
       if (allowsPlain) this.#acceptPlain(socket)
       else socket.destroy()
     })
@@ -143,7 +153,7 @@ export class ClientTls {
 /** Returns the common name in the verified certificate of a client, or an empty string. */
 export function certificateName(socket: Socket): string {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return ''
-  // A resumed session can have no certificate.
+  // The peer certificate may be missing if the TLS session was resumed.
   const name = socket.getPeerCertificate()?.subject?.CN
   return typeof name === 'string' ? name : ''
 }

@@ -3,7 +3,7 @@
  * before it executes anything, see `cache/response-room.ts`.
  *
  * A request gets room, which is memory reserved for its response, if that response fits into the
- * budget of all clients, and no earlier request waits for the budget. A response of unknown size
+ * budget of all clients, and no earlier request is waiting for memory. A response of unknown size
  * fits if any of the budget is left.
  *
  * Some responses would not fit even if all clients read their output. One of these at a time is
@@ -17,13 +17,17 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError } from '../../model/errors.ts'
 
 /**
- * A client is closed if this many checks in a row find that it has not read. Checks are counted,
- * not timed, so a pause of this member closes nobody. Lower: slow networks lose connections.
- * Higher: a client that hangs delays the large responses of others for longer.
+ * While requests wait for memory, a client is disconnected if this many checks in a row find that
+ * it has not read its output. Counting checks instead of measuring time ensures that no client is
+ * disconnected only because this process was paused. Lower: clients on slow networks lose their
+ * connections. Higher: a client that hangs delays the large responses of others for longer.
  */
 const MAX_STALLED_CHECKS = 5
 const CHECK_MS = 1000
-/** A client must read this much to count as reading, because HTTP/2 also sends answers to pings. */
+/**
+ * A client counts as reading only if at least this many bytes could be sent to it. Fewer bytes
+ * prove nothing, because HTTP/2 sends answers to pings even while a response is stalled.
+ */
 const MIN_READ_BYTES = 16 * 1024
 
 /** The part of `ClientAccount` that the queue uses. */
@@ -56,15 +60,18 @@ interface Waiter {
 interface Overdraft {
   readonly account: Account
   /**
-   * The reservation of the request that may exceed the budget. `null` once its response is written.
+   * One request at a time is allowed to exceed the clients' memory budget. This field is that
+   * request's reservation, or `null` once its response is written.
    */
   room: Room | null
-  /** The bytes of that request's response that were written and that the client has not read. */
+  /**
+   * The bytes of the over-budget response that were written but that the client has not read yet.
+   */
   unreadBytes: number
 }
 
 interface Stall {
-  /** The result of `MemoryClient.measureOutput` when the client was last seen to read. */
+  /** The total bytes that had been sent to the client when it was last seen to read its output. */
   readonly sentBytes: number
   readonly checks: number
 }
@@ -75,7 +82,10 @@ export class RoomQueue {
   readonly #memory: Memory
   /** The requests that wait for memory, in the order of arrival. */
   readonly #waiting = new Set<Waiter>()
-  /** True while a request waits for the budget. Later requests must not take memory before it. */
+  /**
+   * True while a request waits for memory from the clients' budget. Later requests must not reserve
+   * memory ahead of that request, or it could starve.
+   */
   #isBlocked = false
   /** True if memory was released, and `#serve` has not offered it to the waiting requests yet. */
   #isDue = false
@@ -98,8 +108,8 @@ export class RoomQueue {
   }
 
   /**
-   * The unused part of the budget, not counting the one response that may exceed it. Can be
-   * negative.
+   * The unused part of the memory budget of all clients, in bytes. The one response that is allowed
+   * to exceed the budget is not counted as used. The result can be negative.
    */
   get freeBytes(): number {
     const overdraft = this.#overdraft
@@ -107,13 +117,18 @@ export class RoomQueue {
     return this.#memory.limits.totalBytes - this.#memory.usedBytes - this.reservedBytes + aboveBytes
   }
 
-  /** Whether the budget has free memory, and no waiting request has a prior claim to it. */
+  /**
+   * Whether the memory budget of all clients has free memory, and no earlier request is waiting for
+   * it.
+   */
   get isOpen(): boolean {
     return !this.#isBlocked && this.freeBytes > 0
   }
 
   /**
-   * Whether a new request may reserve `bytes` now, within the budget or as the one that exceeds it.
+   * Whether a new request may reserve `bytes` for its response now. It may if the bytes fit into
+   * the clients' memory budget, or if it becomes the one request that is allowed to exceed the
+   * budget.
    */
   admits(room: Room, bytes: number): boolean {
     return this.#admits(room, bytes, this.#isBlocked, !this.#isDue)
@@ -125,7 +140,10 @@ export class RoomQueue {
     this.#checkLater()
   }
 
-  /** Schedules another look at the waiting requests. Called when one of them may fit now. */
+  /**
+   * Schedules a new check of the requests that wait for memory. Called when one of them may fit
+   * now.
+   */
   wake(): void {
     if (this.#waiting.size === 0) return
     this.#isDue = true
@@ -136,8 +154,9 @@ export class RoomQueue {
   outputChanged(account: Account, deltaBytes: number): void {
     const overdraft = this.#overdraft
     if (overdraft === null && deltaBytes > this.#memory.limits.totalBytes) {
-      // This response alone exceeds the budget, and its size was not known in advance. Treat it as
-      // the overdraft, so that the budget stays available to other clients.
+      // This response alone exceeds the clients' memory budget, and its size was not known in
+      // advance. Treat it as the one response that may exceed the budget (the overdraft), so that
+      // other clients can still use the budget.
       this.#overdraft = { account, room: null, unreadBytes: deltaBytes }
       return
     }
@@ -154,7 +173,9 @@ export class RoomQueue {
     this.#settle(overdraft)
   }
 
-  /** Releases the reservations of a closed connection, because its requests may never do so. */
+  /**
+   * Releases the reserved memory of a closed connection, because its requests may never release it.
+   */
   closed(account: Account): void {
     this.reservedBytes -= account.reservedBytes
     account.reservedBytes = 0
@@ -177,14 +198,17 @@ export class RoomQueue {
     return true
   }
 
-  /** Whether this waiting request keeps later requests from taking memory before it. */
+  /**
+   * Whether later requests must queue behind this waiting request, even if their responses would
+   * fit.
+   */
   #blocks({ room, bytes }: Waiter): boolean {
     return !room.isBehind && bytes !== UNKNOWN_BYTES && bytes < this.#memory.limits.totalBytes
   }
 
   /**
-   * Admits the waiting requests that fit now, in order, and fails hopeless ones. O(waiting
-   * requests).
+   * Grants memory to the waiting requests that fit now, in order. Fails the requests whose client
+   * has left or whose response is over the size limit. O(waiting requests).
    */
   #serve(): void {
     this.#isDue = false
@@ -221,7 +245,8 @@ export class RoomQueue {
       const sentBytes = account.client.measureOutput()
       if (account.outputBytes === 0 || (waiting.size === 1 && waiting.has(account))) continue
       const stall = earlier.get(account)
-      // Pushed messages have no backpressure, so a subscriber can read and still fall behind.
+      // A subscriber with a large backlog of pushed messages counts as stalled even if it reads.
+      // Pushed messages have no backpressure, so its backlog could grow without end.
       const lags = account.outputBytes - account.responseBytes > SMALL_RESULT_BYTES
       if (stall === undefined || (sentBytes - stall.sentBytes >= MIN_READ_BYTES && !lags))
         this.#stalls.set(account, { sentBytes, checks: 1 })
@@ -239,7 +264,8 @@ export class Room implements ResponseRoom {
   readonly account: Account
   bytes = 0
   /**
-   * True while the request holds a reservation. Its response then cannot get the client evicted.
+   * True while the request holds a memory reservation. The size of its response then cannot cause
+   * the client to be evicted.
    */
   isTaken = false
   #isBehind = false
@@ -260,8 +286,9 @@ export class Room implements ResponseRoom {
   }
 
   /**
-   * True if the response can be sent only after that of an earlier request. To avoid a deadlock,
-   * the request must then neither take the overdraft nor block the queue.
+   * True if this response can be sent only after the response to an earlier request of the
+   * connection. Such a request must not exceed the memory budget, and must not make others queue
+   * behind it. Otherwise the earlier request might never get memory, which would be a deadlock.
    */
   get isBehind(): boolean {
     return this.#isBehind

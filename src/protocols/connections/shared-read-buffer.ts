@@ -18,8 +18,8 @@ const READ_BYTES = 64 * 1024
 const RECORD_BYTES = 16 * 1024
 
 /**
- * Receives the bytes of one read, which are valid until it returns. `isFull`: the read has filled
- * the buffer, so another may follow in the same event-loop turn.
+ * Receives the bytes of one read from a socket. They are valid only during the call. `isFull` means
+ * that the read has filled the buffer, so another read may follow in the same event-loop turn.
  */
 export type OnRead = (shared: Buffer, length: number, isFull: boolean) => void
 
@@ -31,7 +31,10 @@ export interface SocketReader {
   adopt(accepted: Socket, received: OnRead): Socket
 }
 
-/** The fallback with `data` events, for TLS sockets and sockets that were already read from. */
+/**
+ * A reader that uses ordinary `data` events instead of the shared buffer. It is the fallback for
+ * TLS sockets and for sockets that were already read from.
+ */
 export const EVENT_READER: SocketReader = {
   adopt(accepted, received) {
     return accepted.on('data', (chunk: Buffer) => received(chunk, chunk.length, chunk.length >= RECORD_BYTES))
@@ -42,7 +45,8 @@ export class SharedReadBuffer implements SocketReader {
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
 
   /**
-   * Moves the handle of `accepted`, which must be unread, to a socket that uses the shared buffer.
+   * Moves the handle of the socket `accepted` to a new socket that reads into the shared buffer.
+   * Nothing must have been read from `accepted` yet.
    */
   adopt(accepted: Socket, received: OnRead): Socket {
     const emptied = accepted as unknown as { _handle: BoundSocket | null }
@@ -63,8 +67,8 @@ export class SharedReadBuffer implements SocketReader {
 }
 
 /**
- * Bytes written to the socket that the kernel has accepted, including those of a write in progress.
- * The idle timeout of Node.js uses the same fields.
+ * Returns how many bytes the kernel has accepted from this socket, including the finished part of a
+ * write in progress. It reads internal fields of Node.js, the same ones that its idle timeout uses.
  */
 export function sentBytes(socket: Socket): number {
   const { _handle: handle } = socket as unknown as {
