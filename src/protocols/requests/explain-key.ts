@@ -27,7 +27,10 @@ const TYPES = tableOf(ValueKind, {
   Stream: 'stream',
 } as const)
 
-/** The types of Redis, and `json` for strings that were written as JSON. */
+/**
+ * Returns the type name that clients see: the name that Redis uses, or `json` for a string that was
+ * written as JSON.
+ */
 export function shownType(kind: ValueKind): ShownType {
   return TYPES[kind] as ShownType
 }

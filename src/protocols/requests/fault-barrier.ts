@@ -21,13 +21,17 @@ export function rethrowIfFatal(error: unknown): void {
 export class FaultBarrier {
   readonly #end: (error: unknown) => void
 
-  /** `end` logs the error, and ends the request with an error response or with its connection. */
+  /**
+   * `end` is called with a caught exception. It must log the error, and either send an error
+   * response or close the connection.
+   */
   constructor(end: (error: unknown) => void) {
     this.#end = end
   }
 
   /**
-   * Ends the request with an exception. Hot paths call this in `catch`, because `around` allocates.
+   * Ends the request because of the exception `error`. Hot paths call this method in their own
+   * `catch` block instead of using `around`, which allocates a closure.
    */
   fail(error: unknown): void {
     rethrowIfFatal(error)
@@ -62,8 +66,8 @@ export class FaultBarrier {
   }
 
   /**
-   * Wraps a cache, so that an exception in any callback passed to it ends only the request.
-   * Allocates.
+   * Wraps a cache, so that an exception in any callback passed to it ends only the request. The
+   * wrapper allocates on every call, so it is not for hot paths.
    */
   cache(cache: Cache): Cache {
     const guard = (argument: unknown): unknown =>

@@ -31,7 +31,10 @@ const LITERALS: ReadonlyMap<number, Buffer> = new Map(
   ['true', 'false', 'null'].map((word) => [word.charCodeAt(0), Buffer.from(word)]),
 )
 
-/** The byte that a letter after a backslash stands for, or 0 if the letter is invalid. */
+/**
+ * A table of JSON escapes: maps the character after a backslash to the byte that it stands for, or
+ * to 0 if the escape is invalid.
+ */
 const ESCAPES = new Uint8Array(256)
 for (const [letter, byte] of Object.entries({
   '"': 0x22,
@@ -132,8 +135,9 @@ export class JsonScanner {
   }
 
   /**
-   * Returns the text of the last `string()`: a view if it has no escape sequences, otherwise a new
-   * buffer. Throws for an incomplete surrogate pair, which UTF-8 cannot represent.
+   * Returns the decoded text of the string that `string()` has last skipped. The result is a view
+   * of the input if the string has no escape sequences, and otherwise a new buffer. Throws for an
+   * incomplete surrogate pair, which UTF-8 cannot represent.
    */
   text(): Buffer {
     const { stringStart: start, stringEnd: end } = this
@@ -230,8 +234,8 @@ export class JsonScanner {
   }
 
   /**
-   * Decodes the escape sequences of a string into a new buffer. The length of the source is enough,
-   * because an escape sequence is never shorter than its character in UTF-8.
+   * Decodes the escape sequences of a string into a new buffer. A buffer as long as the source is
+   * large enough, because an escape sequence is never shorter than its character in UTF-8.
    */
   #unescape(start: number, end: number): Buffer {
     const bytes = this.#bytes

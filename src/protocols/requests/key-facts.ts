@@ -14,9 +14,7 @@ export interface ListedKey {
 /** One page of the keys that match a prefix and a suffix. */
 export interface KeyList {
   readonly keys: readonly ListedKey[]
-  /**
-   * The number of matching keys from the start of this page on, including those that are not shown.
-   */
+  /** The number of matching keys on this page and on all later pages. */
   readonly count: number
   /** Whether all matching keys were counted. If false, `count` is a lower bound. */
   readonly isComplete: boolean
@@ -32,7 +30,10 @@ export interface KeyList {
 
 /** Why a key does not exist. */
 export interface Absence {
-  /** Why the key was removed. `null` if no member has removed it since `ms`. */
+  /**
+   * Why the key was removed. `null` if no member has a record of its removal. The records then
+   * reach back to the time `ms`.
+   */
   readonly reason: RemovalReason | null
   /** When the key was removed, in ms since 1970, accurate to a second. */
   readonly ms: number

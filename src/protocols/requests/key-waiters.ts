@@ -10,9 +10,9 @@ import type { Clock } from '../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 
 /**
- * The result of trying a blocked request. `done`: the request has finished. `nothing`: its keys
- * have nothing for any request. `unfit`: they have nothing for this request, but perhaps for
- * others.
+ * The result of trying a blocked request such as BLPOP. `done`: the request has finished.
+ * `nothing`: its keys hold nothing that any waiting request could use. `unfit`: its keys hold
+ * nothing for this request, but other requests may still succeed.
  */
 export type Attempt = 'done' | 'nothing' | 'unfit'
 
@@ -20,9 +20,9 @@ export interface WaitingRequest {
   readonly database: number
   readonly keys: readonly Buffer[]
   /**
-   * The consumer group, if the request reads a stream. The result `nothing` then applies only to
-   * requests of the same group. Such a request is always tried once, which registers its consumer,
-   * and is tried again if the key is removed.
+   * The consumer group, if the request reads a stream. If such a request finds nothing, only the
+   * waiting requests of the same group are skipped. Such a request is always tried at least once,
+   * because that registers its consumer. It is also tried again if the key is removed.
    */
   readonly group?: string | undefined
   /** Tries to execute the request once. The promise must not reject. */
@@ -80,9 +80,9 @@ export class KeyWaiters implements ChangeListener {
   }
 
   /**
-   * Tries the request after each change of its keys, until it is done. The returned function
-   * cancels the wait, and resolves to true if the request has succeeded anyway, in an attempt in
-   * progress.
+   * Tries the request after each change of its keys, until it is done. Returns a function that
+   * cancels the wait. That function resolves to true if an attempt that was already in progress has
+   * completed the request despite the cancellation.
    */
   wait(request: WaitingRequest): () => Promise<boolean> {
     const names = [...new Set(request.keys.map((key) => nameOf(key.toString('latin1'), request.database)))]
@@ -131,7 +131,8 @@ export class KeyWaiters implements ChangeListener {
   async #serve(queue: Queue): Promise<void> {
     queue.isServing = true
     while (queue.isDue) {
-      // Wait for the end of the turn, because the change may be part of a running transaction.
+      // Try the waiting requests only after the current code has finished. The change may come from
+      // a transaction that is still running, and they must not run in the middle of it.
       await new Promise<void>((resolve) => this.#clock.soon(resolve))
       queue.isDue = false
       const emptyGroups = new Set<string | undefined>()

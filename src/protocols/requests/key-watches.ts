@@ -14,13 +14,17 @@ import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 import { FaultBarrier } from './fault-barrier.ts'
 
 /**
- * Limit for the watches of one protocol server. Each change is compared with every watch's prefix.
+ * Limit for the key watches of one protocol server, because each change of a key is compared with
+ * the prefix of every watch.
  */
 const MAX_WATCHES = 1000
-/** Limit for one batch of changes. Each change counts the length of its key plus `CHANGE_BYTES`. */
+/**
+ * Size limit for one batch of changes. The size of a change is the length of its key plus
+ * `CHANGE_BYTES`.
+ */
 const MAX_BATCH_BYTES = 256 * 1024
 const CHANGE_BYTES = 40
-/** After this time without a change, the client gets an empty batch. */
+/** If no key has changed for this long, the client gets an empty batch as a heartbeat. */
 const HEARTBEAT_MS = 500
 
 export interface Change {
@@ -59,8 +63,9 @@ export class KeyWatches {
   }
 
   /**
-   * Starts a watch for the keys with a prefix that the user may read. Reports begin in a later turn
-   * of the event loop. Returns a function that stops the watch. Throws `CacheError`.
+   * Starts a watch that reports changes of the keys that have `prefix` and that the user may read.
+   * Reports begin in a later turn of the event loop. Returns a function that stops the watch.
+   * Throws `CacheError`.
    */
   start(prefix: Buffer, user: User, output: WatchOutput): () => void {
     const { access, cache, clock } = this.#parts
@@ -69,7 +74,8 @@ export class KeyWatches {
     if (this.#watches.size >= MAX_WATCHES)
       throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
     if (this.#closed) throw stopping()
-    // The users may have changed since the login, because a gRPC client can send its request late.
+    // Check that the user is still current. A gRPC client can send its request message long after
+    // the headers with its login, and the users may have been reloaded in between.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
     const barrier = new FaultBarrier((error) => {
       stop()
@@ -123,7 +129,8 @@ class Watch implements ChangeListener {
 
   invalidated(prefix: string, database: number): void {
     if (database !== 0 || !(prefix.startsWith(this.#prefix) || this.#prefix.startsWith(prefix))) return
-    // Send `reset` if the user may not see the prefix, because it may still read keys that have it.
+    // If the user may not read the invalidated prefix itself, send `reset` instead of revealing it.
+    // The client must still be told, because it may be allowed to read some keys with this prefix.
     if (this.#mayRead(prefix)) this.#add({ cause: 'invalidate', key: prefix })
     else this.reset()
   }

@@ -25,11 +25,17 @@ export interface LeaseRequest {
   readonly database: number
   /** The key is not copied, so the caller must not change its bytes. */
   readonly key: Buffer
-  /** How long the client may compute, from 1 to `MAX_LEASE_MS`. */
+  /**
+   * The duration of the lease: how long the client has to compute the value. From 1 to
+   * `MAX_LEASE_MS`.
+   */
   readonly leaseMs: number
   /** How long the client waits while there is no value and another client has the lease. */
   readonly waitMs: number
-  /** A value that expires within this time is computed again. */
+  /**
+   * An existing value that expires within this time is refreshed early: one client gets the lease
+   * to compute it again.
+   */
   readonly refreshMs: number
   readonly requester: Requester
   readonly room?: ResponseRoom | null
@@ -76,7 +82,10 @@ export class LeaseReads {
     this.#changes = new KeyWaiters(cache.cluster, clock, ({ cause }) => cause === 'set')
   }
 
-  /** Reads a key, and asks for its lease if the value is missing or due. Calls `done` once. */
+  /**
+   * Reads a key. If the value is missing or expires within `refreshMs`, also asks for the key's
+   * lease. Calls `done` once.
+   */
   read(request: LeaseRequest, done: LeaseDone): void {
     const { database, key, waitMs, refreshMs } = request
     this.#execute(database, new Operation().reset(Op.Get).setKey(key), request.room ?? null, ({ error, entry }) => {
@@ -106,8 +115,9 @@ export class LeaseReads {
   }
 
   /**
-   * Executes an operation and copies its outcome. An exception becomes an error result, because
-   * other clients may wait for the same result.
+   * Executes an operation and passes a copy of its outcome to `done`. An exception during copying
+   * becomes an error result. Otherwise the other clients that wait for the same result would get no
+   * response.
    */
   #execute(database: number, operation: Operation, room: ResponseRoom | null, done: LeaseDone): void {
     operation.setRoom(room)
@@ -139,7 +149,8 @@ export class LeaseReads {
         this.#groups.delete(name)
         group.stop()
       }
-      // The waiters share one copy of the value, but each response needs memory for another copy.
+      // The waiting clients share one copy of the value, but each response copies it again. So a
+      // large value must first reserve response memory for each client.
       const bytes = result.entry?.bytes ?? 0
       if (request.room == null || bytes <= SMALL_RESULT_BYTES) done(result)
       else request.room.wait(bytes, (error) => done(error === null ? result : { ...NOTHING, error }))
@@ -155,11 +166,15 @@ export class LeaseReads {
     return { waiters, stop: this.#changes.wait({ database, keys: [key], attempt: () => this.#attempt(waiters) }) }
   }
 
-  /** Asks for the lease on behalf of the first waiter. A value or an error goes to all waiters. */
+  /**
+   * Asks for the lease on behalf of the first waiting client. If the result is a value or an error,
+   * all waiting clients get it.
+   */
   async #attempt(waiters: ReadonlySet<Waiter>): Promise<Attempt> {
     for (const { request, finish } of waiters) if (request.requester.gone) finish(NOTHING)
-    // Only the present waiters get the result. A client that arrives during the attempt may have
-    // deleted the value that the attempt finds.
+    // Only the clients that are waiting now get the result. A client that arrives during the
+    // attempt may just have deleted the key, and must not get the old value that the attempt may
+    // find.
     const [first, ...others] = waiters
     if (first === undefined) return 'nothing'
     const result = await new Promise<LeaseResult>((resolve) => this.#ask({ ...first.request, room: null }, resolve))
@@ -183,7 +198,7 @@ export class LeaseReads {
   }
 }
 
-/** Whether another client has the lease, and there is no value. */
+/** Whether the key has no value yet and another client holds the lease to compute it. */
 function isPending({ error, entry, token }: LeaseResult): boolean {
   return error === null && entry === null && token === null
 }

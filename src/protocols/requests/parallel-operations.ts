@@ -12,14 +12,15 @@ import type { CacheError, Done } from '../../model/errors.ts'
 /** Limit for the operations in progress, and for those that are started in one event-loop turn. */
 const MAX_IN_PROGRESS = 500
 
-/** Whether an error means that data was changed, ordered from the mildest case to the worst. */
+/** The possible answers to "did the failed request change data?", from the mildest to the worst. */
 const TOUCHED = ['no', 'maybe', 'yes'] as const
 
 /**
  * Executes operations concurrently, each at its own primary. Operations on one slot keep their
- * order. When all have finished, `done` gets the worst error (see `worstOf`), the code of the
- * operation that caused it, and whether any operation has written. Once the results add up to more
- * than `SMALL_RESULT_BYTES`, further operations wait for response memory.
+ * order. When all have finished, `done` gets three things: the error that most strongly implies
+ * changed data (or `null`), the code of the operation that caused it, and whether any operation has
+ * written. Once the results add up to more than `SMALL_RESULT_BYTES`, further operations wait for
+ * response memory.
  */
 export function executeInParallel(
   cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
@@ -36,8 +37,8 @@ export function executeInParallel(
   let resultBytes = 0
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
-    // Read `room` here, not earlier, because `UserCache` sets it when it executes the first
-    // operation.
+    // Read `room` (the reservation for the response) anew for each operation, because `UserCache`
+    // sets it only when it executes the first operation.
     const { room } = operations[0] as Operation
     if (room?.isWaiting === true && slots.size > 0) return false
     const slot = operation.slotIn(cache.database)
@@ -95,8 +96,9 @@ export function deleteInParallel(
 }
 
 /**
- * Executes the writes of one command. A single member executes them as one atomic unit, and a
- * cluster as one atomic unit for each slot. `done` is called as by `executeInParallel`.
+ * Executes the writes of one multi-key command. If this member is alone, all writes are atomic
+ * together. In a cluster, only the writes to the same slot are. `done` gets the same arguments as
+ * in `executeInParallel`.
  */
 export function executeAsUnits(
   cache: Cache,
@@ -117,8 +119,8 @@ export function executeAsUnits(
 }
 
 /**
- * Executes the operations of each slot as one transaction; those of different slots independently
- * of each other. `done` gets the error of each operation, `null` for those that were executed.
+ * Groups the operations by slot, and executes each group as one transaction, independently of the
+ * other groups. `done` gets one error per operation, which is `null` if the operation succeeded.
  */
 export function executeBySlot(
   cache: Cache,
@@ -157,22 +159,27 @@ export function executeBySlot(
   beginEach(clock, groups.length, begin, () => done(errors))
 }
 
-/** Returns the first error that says data was changed, else may have been changed, else was not. */
+/**
+ * Returns the most serious error. An error that says that data was changed ranks above one that
+ * says that data may have been changed, which ranks above all others. In a tie, the first error
+ * wins.
+ */
 export function worstOf(errors: readonly (CacheError | null)[]): CacheError | null {
   return errors.reduce((worst, error) => (error !== null && worse(error, worst) ? error : worst), null)
 }
 
 /**
- * Whether `error` implies more strongly than `than` that data was changed. Any error beats `null`.
+ * Whether `error` implies more strongly than the error `than` that data was changed. Always true if
+ * `than` is `null`.
  */
 function worse(error: CacheError, than: CacheError | null): boolean {
   return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)
 }
 
 /**
- * Calls `begin` for the indices 0 to `count - 1`, with at most `MAX_IN_PROGRESS` unfinished at a
- * time. If `begin` returns false, it is called again for the same index when an earlier one has
- * finished. Calls `done` when all have finished.
+ * Starts `count` tasks by calling `begin` with each index, with at most `MAX_IN_PROGRESS` tasks
+ * unfinished at a time. If `begin` returns false, it is called again with the same index after an
+ * earlier task has finished. Calls `done` when all tasks have finished.
  */
 export function beginEach(
   clock: Clock,

@@ -8,8 +8,9 @@ import type { Cache } from '../../cache/cache.ts'
 import { CacheError } from '../../model/errors.ts'
 
 /**
- * The quota for one period. The table can hold the prefixes of two periods, so this number is below
- * half of `MAX_PREFIX_RULES`.
+ * How many prefixes one user may invalidate per quota period, in the whole cluster. Prefixes of two
+ * periods can be in the table of invalidation rules at once. So this number is below half of the
+ * table's capacity, `MAX_PREFIX_RULES`.
  */
 const PREFIXES_PER_USER = 1000
 

@@ -1,13 +1,14 @@
 /**
- * Scan with room: a scan with backpressure, which reserves response memory before each page. A page
- * cannot be read twice, and any page may end with a value of the maximum size. So that much is
- * reserved until the page has arrived.
+ * Scan with room: a scan with backpressure, which reserves response memory before it reads each
+ * page. A page cannot be read again later, and any page may end with a value of the maximum size.
+ * So memory for such a value stays reserved until the page has arrived.
  */
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 
 /**
- * Starts the scan. `heldBytes` returns how much of the earlier pages the caller has not sent yet.
+ * Starts a scan that reserves response memory before each page. `heldBytes` returns how many bytes
+ * of earlier pages the caller has not sent yet, which stay reserved.
  */
 export function scanWithRoom(
   cache: Pick<Cache, 'scan' | 'limits'>,

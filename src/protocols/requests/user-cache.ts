@@ -30,7 +30,10 @@ import type { KeyExplanation } from './key-facts.ts'
 import { takePrefixShare } from './prefix-share.ts'
 import { scanWithRoom } from './scan-with-room.ts'
 
-/** The default barrier, which catches nothing. `forRequest` gives each request a real one. */
+/**
+ * The default fault barrier, which rethrows every exception. `forRequest` replaces it with a
+ * barrier that ends only the failed request.
+ */
 const NO_BARRIER = new FaultBarrier((error) => {
   throw error
 })
@@ -47,7 +50,10 @@ export class UserCache {
   readonly #access: AccessControl
   readonly #denied: (reason: 'command' | 'key', object: string) => void
 
-  /** `denied` is called for each refusal, with the command or the key. */
+  /**
+   * `denied` is called whenever the user is refused a command or a key, with the name of that
+   * command or key.
+   */
   constructor(
     cache: Cache,
     access: AccessControl,
@@ -72,21 +78,29 @@ export class UserCache {
     return cache
   }
 
-  /** Returns a copy for another database. Throws `PERMISSION_DENIED`. */
+  /**
+   * Returns a copy for another database. Throws `PERMISSION_DENIED` if that database is not 0 and
+   * the user may not run SELECT.
+   */
   select(database: number): UserCache {
     if (database !== 0) this.#require('select')
     const cache = new UserCache(this.#cache.select(database), this.#access, this.user, this.#denied)
     return cache.forRequest(this.#timing, this.#barrier, this.room)
   }
 
-  /** The number of keys in each database. Empty unless the user may read all of them. */
+  /**
+   * The number of keys in each database. Empty unless the user may read all keys and run SELECT.
+   */
   async sizes(): Promise<number[]> {
     if (!this.user.readsAllKeys || !this.user.mayRun('select')) return []
     const sizes = await promised<readonly DatabaseSize[]>((done) => this.#cache.cluster.sizes(done))
     return sizes.map(({ keys }) => keys)
   }
 
-  /** The fault barrier of the request, for callbacks that do not come from this cache. */
+  /**
+   * The fault barrier of the request. Callers wrap their other callbacks with it. Callbacks that
+   * are passed to this cache are wrapped already.
+   */
   get barrier(): FaultBarrier {
     return this.#barrier
   }
@@ -140,8 +154,9 @@ export class UserCache {
   }
 
   /**
-   * Reads keys in order, as long as the user may read them and this member can answer at once.
-   * Returns their number. The caller reads the rest with `execute`.
+   * Fast path for reading a list of keys: reads keys from the start of the list, for as long as the
+   * user may read them and this member can answer synchronously. Returns how many keys were read.
+   * The caller reads the rest with `execute`.
    */
   getListStart(keys: readonly Buffer[], maxStaleMs: number, each: OnOutcome): number {
     if (this.#timing !== null) this.firstKey ??= keys[0] ?? null
@@ -167,7 +182,8 @@ export class UserCache {
 
   /**
    * Scans the keys that the user may read. A scan with values throws `PERMISSION_DENIED` unless the
-   * user may run `get`. For `heldBytes`, see `scanWithRoom`.
+   * user may run `get`. `heldBytes` returns how many bytes of earlier pages the caller has not sent
+   * yet.
    */
   scan(query: ScanQuery, heldBytes: () => number = () => 0): Scan {
     if (query.values && !this.user.mayRun('get')) {
@@ -214,8 +230,8 @@ export class UserCache {
   }
 
   /**
-   * Throws unless the user may write every key that the group could contain. For tags, that means
-   * all keys, because any key can have a tag.
+   * Throws unless the user may write every key that the prefix or tags in `group` could select. For
+   * tags, that means all keys, because any key can have a tag.
    */
   #checkGroup(group: KeyGroup): void {
     if (!('tags' in group)) {
@@ -242,7 +258,10 @@ export class UserCache {
 const MAX_IDLE_DELIVERIES = 256
 const NOBODY: Done<Outcome> = () => {}
 
-/** Passes the outcome of one operation to its request. Pooled, so that no closure is allocated. */
+/**
+ * Passes the outcome of one operation to the request's callback, within the request's fault
+ * barrier. Instances are pooled, so that no closure is allocated per operation.
+ */
 class Delivery {
   static readonly #idle: Delivery[] = []
   #done = NOBODY
