@@ -80,7 +80,10 @@ async function runBench({ client, openClient, terminal, json, options }: Session
   return bench.firstError === null ? EXIT.ok : exitCodeOf(bench.firstError)
 }
 
-/** Shows the number of calls, or the elapsed time if `calls` is null. */
+/**
+ * Updates the progress bar regularly with the number of calls, or with the elapsed time if `calls`
+ * is `null`.
+ */
 function keepUpdating(progress: Progress, calls: (() => number) | null): NodeJS.Timeout {
   const began = performance.now()
   return setInterval(() => progress.update(calls?.() ?? Math.round(performance.now() - began)), PROGRESS_MS)

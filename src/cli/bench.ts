@@ -73,7 +73,7 @@ export class Bench {
     return this.#begun
   }
 
-  /** Stores all keys, so that reads find them. */
+  /** Stores all keys before the load test, so that its reads are hits. */
   async fill(): Promise<void> {
     for (const keys of this.#keyBatches())
       await this.#clientOf(0).setMany(keys.map((key) => [key, this.#value] as const))

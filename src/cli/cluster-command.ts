@@ -84,7 +84,10 @@ export function addClusterCommand(shell: Shell): void {
   ).action(withClient(shell, explain))
 }
 
-/** Prints the facts and the members of a key, or the reason why the key does not exist. */
+/**
+ * The command `explain`: prints details of a key's value and which members hold it, or the reason
+ * why the key does not exist.
+ */
 async function explain({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
   const reply = await client.command(['EXPLAIN', String(operands[0])], { idempotent: true })
   if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return an explanation')
@@ -106,7 +109,10 @@ async function explain({ client, terminal, json, operands }: Session<unknown>): 
   return value === null ? EXIT.negative : EXIT.ok
 }
 
-/** The exit code tells scripts whether every slot has a primary. */
+/**
+ * The command `cluster`: prints the members. The exit code is 1 if a slot has no primary, so that
+ * shell scripts can check for that.
+ */
 async function cluster({ client, terminal, json, options }: Session<{ readonly ranges?: true }>): Promise<ExitCode> {
   const words = options.ranges === true ? ['CLUSTER', 'REPORT', 'RANGES'] : ['CLUSTER', 'REPORT']
   const reply = await client.command(words, { idempotent: true })

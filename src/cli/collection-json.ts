@@ -3,7 +3,10 @@ import { type JackdawClient, ServerError } from '../client/index.ts'
 import { toJsonBytes } from './json-bytes.ts'
 
 interface Reader {
-  /** The command, without the key after its name. */
+  /**
+   * The command that reads the whole collection: its name and arguments. The key is inserted after
+   * the name.
+   */
   readonly words: readonly [string, ...string[]]
   readonly toJson: (reply: never) => unknown
 }
@@ -38,7 +41,9 @@ export function isWrongType(error: unknown): boolean {
   return error instanceof ServerError && error.replyCode === 'WRONGTYPE'
 }
 
-/** Returns `null` if the key is no collection. */
+/**
+ * Reads a whole collection in its JSON form. Returns `null` if the key does not hold a collection.
+ */
 export async function readCollection(
   client: JackdawClient,
   key: string,

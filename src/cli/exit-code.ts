@@ -31,8 +31,8 @@ export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof ServerError || error instanceof ProtocolError || error instanceof NotJsonError)
     return EXIT.refused
   if (error instanceof JackdawError) return error.code === 'VALUE_TOO_LARGE' ? EXIT.usage : EXIT.unreachable
-  // The client throws a RangeError for invalid options. Errors of the file system have a code. Both
-  // are errors of the input.
+  // These errors are caused by the user's input: the client throws a `RangeError` for invalid
+  // options, and a system error means that a given file could not be used.
   if (error instanceof UsageError || error instanceof RangeError || isSystemError(error)) return EXIT.usage
   throw error
 }

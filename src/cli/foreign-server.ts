@@ -20,8 +20,8 @@ export function isTooLarge(error: unknown): boolean {
 }
 
 /**
- * Reads an entry. Redis has no GETENTRY, so there the function falls back to GET and PTTL, and
- * returns no version.
+ * Reads an entry with GETENTRY. A Redis server lacks that command, so the function then falls back
+ * to GET and PTTL, and returns no version.
  */
 export async function lookUp(
   client: JackdawClient,

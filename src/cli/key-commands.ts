@@ -177,7 +177,7 @@ async function printValue(
   return value === null ? EXIT.negative : EXIT.ok
 }
 
-/** Prints the entry as exports contain it, with its version. */
+/** Prints a key's entry as JSON, with its value, time to live and version. */
 async function getJson({ client, terminal }: Session<GetOptions>, key: string): Promise<ExitCode> {
   const entry = await lookUp(client, Buffer.from(key))
   if (entry === null) await terminal.writeJson({ key, found: false })

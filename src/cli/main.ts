@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * The command `jackdaw`. exit-code.ts has its exit codes. After `start`, the server's exit codes
- * apply.
+ * The entry point of the `jackdaw` executable. Its exit codes are in `exit-code.ts`, except that
+ * `jackdaw start` exits with the codes of the server.
  */
 import { run } from './program.ts'
 import { Terminal } from './terminal.ts'

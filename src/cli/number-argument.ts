@@ -8,8 +8,8 @@ const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /**
- * Parses `500ms`, `30s`, `5m`, `2h` or `1d`. A number without a unit is in seconds, as in `?ttl=`.
- * Returns whole milliseconds, at least 1.
+ * Parses a duration such as `500ms`, `30s`, `5m`, `2h` or `1d`. A number without a unit is in
+ * seconds, as in the HTTP parameter `ttl`. Returns whole milliseconds, at least 1.
  */
 export function readDuration(text: string): number {
   const match = DURATION.exec(text)

@@ -3,7 +3,7 @@ import cliProgress from 'cli-progress'
 import type { Terminal } from './terminal.ts'
 
 export interface Progress {
-  /** Sets the completed amount, counted like the total. */
+  /** Sets the completed amount, in the same unit as the total. */
   update(done: number): void
   /** Ends the updates. The bar stays visible. */
   stop(): void

@@ -30,8 +30,8 @@ export function addServerCommands(shell: Shell): void {
 }
 
 /**
- * Runs the server in this process. Its entry point parses its own options, so the command name is
- * removed from the arguments.
+ * Runs the server in this process. The server's entry point parses `process.argv` itself, so the
+ * word `start` is removed from the arguments first.
  */
 async function start(terminal: Terminal): Promise<void> {
   terminal.release()

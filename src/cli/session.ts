@@ -55,7 +55,10 @@ const DEFAULT_TIMEOUT_MS = 5000
  */
 const MAX_DATABASE = 65_535
 
-/** Adds a command with the shared options. `name` contains the arguments in commander's syntax. */
+/**
+ * Adds a command that connects to a server, with the options that all such commands share. `name`
+ * includes the command's arguments in the syntax of the commander package, such as `ttl <key>`.
+ */
 export function clientCommand(shell: Shell, name: string, summary: string, options: CommandOptions = {}): Command {
   return (
     shell.program
@@ -90,7 +93,9 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
   )
 }
 
-/** Same as `clientCommand` for a command that works on one database. */
+/**
+ * Like `clientCommand`, but adds the option `--database`, for a command that works on one database.
+ */
 export function databaseCommand(...parameters: Parameters<typeof clientCommand>): Command {
   return clientCommand(...parameters).option(
     '-n, --database <n>',
@@ -165,9 +170,10 @@ export function withClient<Options>(
 }
 
 /**
- * Reads the login from a file or the environment. There is no option for the password itself,
- * because arguments are visible in the list of processes. The variables are the same as the
- * server's, so the command works in a pod. Empty variables are ignored.
+ * Reads the user's password from a file or the environment. There is no option for the password
+ * itself, because arguments are visible in the process list. The environment variables are the same
+ * as the server's, so the command works inside a server pod without further setup. Empty variables
+ * are ignored.
  */
 function credentialsOf({ user = '', passwordFile }: CommonOptions): Credentials | null {
   const { JACKDAW_PASSWORD: given = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
@@ -184,13 +190,13 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
     file === undefined ? [] : [[name, readFileSync(file)]],
   )
   const options: TlsOptions = { ...Object.fromEntries(files), ...(sni === undefined ? {} : { servername: sni }) }
-  // `rediss://` turns TLS on as an option, so that it also applies to clients with other addresses,
-  // such as the nodes of a Redis Cluster.
+  // An address with `rediss://` turns on TLS for all connections of this command, including those
+  // to discovered addresses such as the nodes of a Redis Cluster.
   const isOn = tls === true || address.some((one) => one.startsWith('rediss://'))
   return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
 }
 
-/** Editors and `echo` end the file with a line end, which is not part of the password. */
+/** Reads a password file. A trailing line end is removed, because editors and `echo` add one. */
 function readPassword(file: string): string {
   const password = readFileSync(file, 'utf8').replace(/\r?\n$/, '')
   if (password === '') throw new UsageError(`the password file ${file} is empty`)
@@ -198,8 +204,8 @@ function readPassword(file: string): string {
 }
 
 /**
- * Splits a comma-separated list of addresses. Empty items are dropped, because manifests may
- * contain empty variables.
+ * Splits a comma-separated list of addresses. Empty items are dropped, because a Kubernetes
+ * manifest may set an environment variable to an empty string.
  */
 function listOf(text: string): string[] {
   return text

@@ -17,7 +17,10 @@ export class Terminal {
     this.#stderr.on('error', () => {})
   }
 
-  /** Stops handling errors of stdout, before a server uses this process. */
+  /**
+   * Removes the error handler of stdout, which would exit the process. Called before a server
+   * starts in this process, because a server must survive errors of its log output.
+   */
   release(): void {
     this.#stdout.off('error', this.#unwritable)
   }
@@ -40,7 +43,10 @@ export class Terminal {
     return this.#stdout
   }
 
-  /** Writes results to stdout. Resolves when the stream accepts more. */
+  /**
+   * Writes results to stdout. The promise resolves when the stream can accept more data
+   * (backpressure).
+   */
   async write(bytes: string | Uint8Array): Promise<void> {
     if (!this.#stdout.write(bytes)) await once(this.#stdout, 'drain')
   }
@@ -54,7 +60,10 @@ export class Terminal {
     this.#stderr.write(`${line}\n`)
   }
 
-  /** Returns true for yes. Any other answer is no, and so is the end of the input. */
+  /**
+   * Asks a yes-or-no question, and returns true for yes. Any other answer, or the end of the input,
+   * means no.
+   */
   async confirm(question: string): Promise<boolean> {
     const lines = createInterface({ input: process.stdin, output: this.#stderr })
     const closed = once(lines, 'close').then(() => '')

@@ -9,8 +9,8 @@ import { clientCommand, type Session, type Shell, withClient } from './session.t
 import { table } from './table.ts'
 
 /**
- * The command polls for up to 5 s until the members have scanned all their keys. After that, it
- * prints their estimate.
+ * The command asks for the report up to `RETRIES` more times, `RETRY_MS` apart, until the members
+ * have scanned all their keys. If they have not finished by then, it prints their estimate.
  */
 const RETRIES = 10
 const RETRY_MS = 500

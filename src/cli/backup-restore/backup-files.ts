@@ -12,7 +12,7 @@ import { UsageError } from '../exit-code.ts'
 
 const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
 const PARTIAL = '.partial'
-/** An export has all values, so only its owner may read it. */
+/** An export contains all cached values, so only the file's owner may read it. */
 const FILE_MODE = 0o600
 const GZIP = Buffer.of(0x1f, 0x8b)
 const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
@@ -26,8 +26,8 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
   const partial = path + PARTIAL
   const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
   try {
-    // Remove a leftover first: opening an existing file would keep its permissions, and would
-    // follow a symbolic link.
+    // Remove a temporary file from an earlier run first. Opening an existing file would keep its
+    // permissions, and would follow a symbolic link.
     await rm(partial, { force: true })
     const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
     // Buffer only one page at a time, because the lines of a page may have many megabytes.
@@ -39,7 +39,10 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
   }
 }
 
-/** Writes a new file to the folder, and then removes all but the newest `keep()` of its exports. */
+/**
+ * Writes a new backup file to the folder. Then deletes the folder's older backups, so that only the
+ * newest `keep()` remain.
+ */
 export async function writeToFolder(
   folder: string,
   keep: () => number,
@@ -50,7 +53,7 @@ export async function writeToFolder(
   const name = `jackdaw-${time}.jsonl.zst`
   await writeWhole(join(folder, name), lines)
   const names = await readdir(folder)
-  // A process that was killed leaves a partial file.
+  // Also delete the partial files that earlier exports have left behind when they were killed.
   const interrupted = names.filter(
     (each) => each.endsWith(PARTIAL) && NAME.test(each.slice(0, -PARTIAL.length)) && each < name,
   )
@@ -65,7 +68,7 @@ function exportsIn(names: readonly string[]): string[] {
     .reverse()
 }
 
-/** Opens a file, or the newest export of a folder. */
+/** Opens a backup file. If `path` is a folder, opens the newest backup in it. */
 export async function openFile(
   path: string,
 ): Promise<{ readonly file: Readable & { readonly bytesRead: number }; readonly bytes: number }> {
@@ -89,8 +92,8 @@ export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerato
 }
 
 /**
- * Reads the first `bytes` bytes or more without consuming them: `chunks` yields the whole input.
- * `first` is shorter only if the input is.
+ * Returns at least the first `bytes` bytes of the input as `first`, or the whole input if it is
+ * shorter. These bytes are not consumed: `chunks` still yields the whole input.
  */
 export async function peek(
   input: AsyncIterable<Buffer>,

@@ -62,7 +62,8 @@ async function exportAll({
   } finally {
     progress.stop()
   }
-  // If the entries went to stdout, their number goes to stderr.
+  // If the entries were written to stdout, print the summary to stderr, so that it does not end up
+  // in the export.
   if (json && file !== undefined) await terminal.writeJson({ exported, ...losses.field })
   else if (json) terminal.say(JSON.stringify({ exported, ...losses.field }))
   else terminal.say(`${exported} exported${losses.words}`)

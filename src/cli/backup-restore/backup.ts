@@ -15,7 +15,8 @@ import type { OnLoss } from './losses.ts'
 import { withRetries } from './retries.ts'
 
 /**
- * Each slot has this many consecutive cursors of EXPORT, so a cursor tells how many slots are done.
+ * The EXPORT command uses this many consecutive cursor values per slot. So dividing a cursor by
+ * this number gives the number of finished slots.
  */
 const CURSORS_PER_SLOT = 4096
 
@@ -63,7 +64,9 @@ async function* readSlots(client: JackdawClient, first: SlotPage): AsyncGenerato
 }
 
 /**
- * One entry in a reply of EXPORT. A large value arrives in parts, and the entry has the last part.
+ * One entry in a reply of EXPORT: database, key, kind, value, expiry and tags. A large value
+ * arrives in parts. The earlier parts precede the entry in the replies, and the entry holds only
+ * the last part.
  */
 type ExportedEntry = [number, Buffer, Buffer, Buffer, number, ...Buffer[]]
 

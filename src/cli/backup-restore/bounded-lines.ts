@@ -16,8 +16,8 @@ const LF = 0x0a
 const BYTE_ORDER_MARK = '\ufeff'
 
 /**
- * Throws `UsageError` if a line exceeds `maxBytes` or is not UTF-8. The last line needs no line
- * end.
+ * Yields the lines of a stream. Throws `UsageError` if a line exceeds `maxBytes` or is not UTF-8.
+ * The last line needs no line end.
  */
 export async function* boundedLines(
   stream: AsyncIterable<Buffer>,

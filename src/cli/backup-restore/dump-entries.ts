@@ -7,7 +7,10 @@ import { type DumpEntry, readDumpLine } from './dump-line.ts'
 import type { OnLoss } from './losses.ts'
 import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
 
-/** The largest value has 48 MiB, and JSON may need six characters for each byte. */
+/**
+ * Limit for one line of an export. The largest value has 48 MiB, and JSON escaping may need six
+ * characters for each byte.
+ */
 const MAX_LINE_BYTES = 300 * 1024 * 1024
 
 /**

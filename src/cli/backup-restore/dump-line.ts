@@ -34,14 +34,14 @@ const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
 
 /**
- * Clamps an expiry time of Redis, which has 63 bits, to the integers that JavaScript represents
- * exactly (up to the year 287,000).
+ * Redis stores expiry times with 63 bits. Clamps such a time to the integers that JavaScript
+ * represents exactly, which reach to the year 287,000.
  */
 export function expiryOf(unixMs: number): number {
   return Math.max(1, Math.min(unixMs, Number.MAX_SAFE_INTEGER))
 }
 
-/** Returns a line with its line end. */
+/** Formats an entry as one line of an export, including the line end. */
 export function writeDumpLine({ key, value, kind, expiresAtMs, database, tags = [] }: DumpEntry): string {
   const line = {
     key: toJsonBytes(key),
@@ -58,7 +58,10 @@ export function writeDumpMark(mark: DumpMark): string {
   return `${JSON.stringify(mark)}\n`
 }
 
-/** Returns the entry or the mark, or an error message that does not contain the line. */
+/**
+ * Parses one line of an export into an entry, or into a begin or end mark. For an invalid line,
+ * returns an error message. The message never quotes the line, which may contain a cached value.
+ */
 export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   let parsed: unknown
   try {

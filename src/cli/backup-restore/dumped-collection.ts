@@ -43,9 +43,9 @@ function counted(read: ReadItems): ReadItems {
 }
 
 /**
- * Like `counted`, but yields the items in random order. A dump has the elements of sets and hashes
- * in the order of their hashes. Inserting them in that order would leave all leaves half full, and
- * the collection would need 40 % more memory.
+ * Like `counted`, but yields the items in random order. A dump lists the elements of sets and
+ * hashes sorted by their hash values. Inserting them in sorted order would leave all leaves of the
+ * server's tree half full, and the collection would need 40 % more memory.
  */
 function shuffled(read: (reader: ByteReader) => readonly Item[]): ReadItems {
   return function* (reader) {
@@ -72,8 +72,8 @@ function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]
 }
 
 /**
- * Returns a reader that skips 8 bytes first: Redis begins a hash with expiring fields with their
- * earliest expiry.
+ * Returns a reader that skips 8 bytes and then calls `read`. In a Redis dump, a hash with expiring
+ * fields begins with 8 bytes that hold the earliest expiry of its fields.
  */
 function afterExpiry(read: ReadItems): ReadItems {
   return (reader) => {
@@ -143,9 +143,10 @@ export function isCollection(dumped: Buffer): boolean {
 }
 
 /**
- * Replaces the key by the dumped collection. Returns the number of stored items, and that of hash
- * fields with an expiry. Such fields are left out, because they would never expire. Throws
- * `MalformedError` before anything is changed.
+ * Replaces the key's value with the dumped collection, item by item. Returns the number of stored
+ * items, and the number of hash fields that were left out because they have their own expiry. If
+ * stored, such fields would never expire. For a damaged dump, throws `MalformedError` before
+ * anything is changed.
  */
 export async function storeByItems(
   client: JackdawClient,
@@ -159,8 +160,8 @@ export async function storeByItems(
     try {
       await sendPart(client, entry, [[command, key, ...items.flat()]])
     } catch (error) {
-      // `maxValueBytes` limits the total size of the items of a command, so split them in two and
-      // retry.
+      // The server's `maxValueBytes` limits the total size of the items in one command. If the
+      // items exceed it, split them into two halves and send each half separately.
       if (items.length === 1 || !isTooLarge(error)) throw error
       await add(items.slice(0, items.length >> 1))
       await add(items.slice(items.length >> 1))
@@ -191,8 +192,8 @@ export async function storeStream(client: JackdawClient, entry: DumpEntry): Prom
 function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: StreamEnd): Generator<Words> {
   const allPending = end.groups.flatMap(({ consumers }) => consumers.flatMap(({ pending }) => pending))
   const pendingIds = allPending.map(({ id }) => id).sort((a, b) => b.compare(a))
-  // XCLAIM works only for an entry that exists. So a pending entry that was deleted is added as a
-  // placeholder, claimed, and deleted again.
+  // XCLAIM works only for a stream entry that exists. So if an entry is still pending but was
+  // deleted from the stream, a placeholder with its ID is added, claimed, and deleted again.
   const placeholders: string[] = []
   let last: Buffer = Buffer.alloc(STREAM_ID_BYTES)
   const addPlaceholders = function* (before: Buffer | null): Generator<Words> {
@@ -213,8 +214,9 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
   if (formatStreamId(last) === '0-0') yield ['XADD', key, 'MAXLEN', '0', '0-1', '', '']
   for (const group of end.groups) yield* groupCommands(key, group)
   for (const id of placeholders) yield ['XDEL', key, id]
-  // Redis before 7.0 does not know the counters of XSETID, so they are sent only if the groups of
-  // the source have counters.
+  // Redis before 7.0 rejects the XSETID arguments ENTRIESADDED and MAXDELETEDID. So they are sent
+  // only if the dumped consumer groups have read counters, which shows that the source was 7.0 or
+  // later.
   const hasCounters = end.groups.some(({ entriesRead }) => entriesRead !== null)
   const counters = ['ENTRIESADDED', String(end.entriesAdded), 'MAXDELETEDID', formatStreamId(end.maxDeletedId)]
   yield ['XSETID', key, formatStreamId(end.lastId), ...(hasCounters ? counters : [])]
@@ -232,7 +234,10 @@ function* groupCommands(key: Buffer, { name, lastId, entriesRead, consumers }: S
   }
 }
 
-/** Deletes the key and stores the parts. If one of them fails, deletes the key again. */
+/**
+ * Deletes the key, and then stores a collection in several parts. If a part fails, deletes the key
+ * again, so that no incomplete collection remains.
+ */
 async function replace(
   client: JackdawClient,
   key: Buffer,

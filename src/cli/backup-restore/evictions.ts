@@ -24,12 +24,13 @@ interface Reading {
 type Read = (client: JackdawClient) => Promise<Reading | null>
 
 /**
- * Primaries may evict after they have acknowledged a write. The counters are taken as final when
- * they have not changed for this long.
+ * A server may evict entries some time after it has acknowledged a write. So the eviction counters
+ * are taken as final only when they have not changed for this long.
  */
 const SETTLE_MS = 200
 /**
- * The counters are polled at most this often, because they keep growing while other clients write.
+ * The maximum number of times that the eviction counters are polled after an import. They may never
+ * stop growing while other clients write.
  */
 const SETTLE_ROUNDS = 10
 
@@ -56,7 +57,10 @@ export class Evictions {
     return null
   }
 
-  /** Waits until the evictions for the last writes are over. Returns `null` if there were none. */
+  /**
+   * Waits until the evictions caused by the last writes are over. Returns a loss that reports all
+   * evictions during the import, or `null` if there were none.
+   */
   async settle(): Promise<Loss | null> {
     await this.#update()
     for (let round = 0; round < SETTLE_ROUNDS; round++) {
@@ -72,7 +76,7 @@ export class Evictions {
     }
   }
 
-  /** Returns whether the count has grown. */
+  /** Reads the eviction counters again, and returns whether `count` has grown. */
   async #update(): Promise<boolean> {
     const now = await attempt(this.#read, this.#client)
     const before = this.#before.counts
@@ -86,8 +90,8 @@ export class Evictions {
 }
 
 /**
- * Reads the counters with retries. Returns `null` after a client error: if the error also affects
- * the import, the import reports it.
+ * Reads the eviction counters, with retries. Returns `null` if the client throws an error. Such an
+ * error is not reported here, because the import reports it if it is affected too.
  */
 async function attempt(read: Read, client: JackdawClient): Promise<Reading | null> {
   const unknown = (error: unknown): null => {

@@ -1,9 +1,9 @@
-/** What an export reads from a server of any kind. */
+/** The types through which an export reads pages of entries, from Jackdaw, Redis or Valkey. */
 import type { DumpEntry } from './dump-line.ts'
 
 export interface ExportPage {
   readonly entries: readonly DumpEntry[]
-  /** How much of `Export.total` was read. */
+  /** The progress of the export after this page, in the same unit as `Export.total`. */
   readonly done: number
 }
 

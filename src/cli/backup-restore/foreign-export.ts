@@ -1,6 +1,6 @@
 /**
- * Export of Redis and Valkey, which have no command for it. Keys are scanned and read one by one:
- * in each database of a server, or on each primary of a cluster.
+ * Exports the entries of a Redis or Valkey server, which has no export command. Keys are scanned
+ * and read one by one: in each database of a single server, or on each primary of a cluster.
  */
 import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../../client/index.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -30,8 +30,8 @@ export async function exportServer(client: JackdawClient, openClient: OpenClient
 }
 
 /**
- * Exports all primaries of a Redis Cluster. The export fails if slots move meanwhile, because a
- * scan misses keys that move to a node that it has finished.
+ * Exports the keys of all primaries of a Redis Cluster. The export fails if slots move meanwhile,
+ * because keys that move to an already scanned node would be missed.
  */
 export async function exportCluster(openClient: OpenClient, onLoss: OnLoss): Promise<Export> {
   const client = openClient({ clusterNode: true })
@@ -41,7 +41,8 @@ export async function exportCluster(openClient: OpenClient, onLoss: OnLoss): Pro
   if (served < SLOT_COUNT) onLoss({ reason: `no node of the cluster serves ${SLOT_COUNT - served} of the slots` })
   const sources: Source[] = []
   for (const { address } of primaries) {
-    // The node of a cluster with one node reports no host, so the configured address is used.
+    // In a cluster with a single node, CLUSTER NODES reports no host. Use the configured address
+    // then.
     const node = { clusterNode: true, ...(address.startsWith(':') ? {} : { addresses: [address] }) }
     sources.push(...(await sourcesOf(openClient(node), (changes) => openClient({ ...node, ...changes }))))
   }
@@ -62,7 +63,10 @@ function slotsIn(range: string): number {
   return Number(last) - Number(first) + 1
 }
 
-/** A line of CLUSTER NODES has an id, `host:port@...`, six other fields, and ranges of slots. */
+/**
+ * Returns the address and slot ranges of each primary. A line of CLUSTER NODES has an ID,
+ * `host:port@...`, six other fields, and then the slot ranges.
+ */
 async function readPrimaries(client: JackdawClient): Promise<{ address: string; slots: string[] }[]> {
   const lines = String(await client.command(['CLUSTER', 'NODES'], { idempotent: true })).split(/\r?\n/)
   const primaries = lines
@@ -112,7 +116,10 @@ async function* readKeys(sources: readonly Source[], onLoss: OnLoss): AsyncGener
   }
 }
 
-/** Returns null if the key was deleted or has expired since the scan, or cannot be read. */
+/**
+ * Reads the value and expiry of a key. Returns `null` if the key was deleted or has expired since
+ * the scan. If the server refuses to read the key, reports a loss and returns `null`.
+ */
 async function readEntry({ client, database }: Source, key: Buffer, onLoss: OnLoss): Promise<DumpEntry | null> {
   try {
     const [found, expiresAtMs] = await Promise.all([readValue(client, key), readExpiry(client, key)])

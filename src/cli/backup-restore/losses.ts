@@ -9,7 +9,7 @@ import type { Terminal } from '../terminal.ts'
 export interface Loss {
   /** What is missing and why, as in `stored without its tags`. Never contains a value. */
   readonly reason: string
-  /** The affected key. Data without a key, such as a library of functions, has none. */
+  /** The affected key. Absent for data that has no key, such as a library of Redis functions. */
   readonly key?: Buffer
   readonly database?: number
 }

@@ -44,16 +44,22 @@ const QUICKLIST_2 = 18
 const VALKEY_EXPIRING_HASH = 22
 const EXPIRING_HASH = 24
 const EXPIRING_HASH_LISTPACK = 25
-/** Types whose value is one string. */
+/**
+ * The RDB types of collections in a compact encoding, such as a listpack. Their value is stored as
+ * one string.
+ */
 const COMPACT: ReadonlySet<number> = new Set([9, 10, 11, 12, 13, 16, 17, 20])
 
 /**
- * RDB files have a checksum since this version. A checksum of 0 means that the server has turned
- * checksums off.
+ * The first RDB version whose files end with a checksum. A checksum of 0 means that the server has
+ * checksums turned off.
  */
 const CHECKSUM_VERSION = 5
 const NO_CHECKSUM = Buffer.alloc(8)
-/** The longest value that is read. Neither Jackdaw nor a string of Redis allows more. */
+/**
+ * Size limit for one value in an RDB file. Neither a value in Jackdaw nor a string in Redis can be
+ * larger.
+ */
 const MAX_VALUE_BYTES = 512 * 1024 * 1024
 /** An upper bound for the size of an encoded length, or of the header of a string. */
 const MAX_HEAD_BYTES = 20
@@ -65,12 +71,12 @@ export function isRdb(start: Buffer): boolean {
   return MAGIC.test(start.toString('latin1', 0, RDB_MAGIC_BYTES))
 }
 
-/** Returns the name of a type that Jackdaw does not have, from a value as DUMP returns it. */
+/** Describes the type of a dumped value that Jackdaw cannot store, for an error message. */
 export function typeNameOf(dumped: Buffer): string {
   return dumped[0] === MODULE ? 'a value of a module' : `a value of the unknown type ${dumped[0]}`
 }
 
-/** Throws `UsageError` if the file is damaged or not complete. */
+/** Yields the entries of an RDB file. Throws `UsageError` if the file is damaged or incomplete. */
 export async function* readRdb(
   chunks: AsyncIterable<Buffer>,
   onLoss: OnLoss,
@@ -152,14 +158,17 @@ class RdbFile {
     } else throw this.#unknown(operation)
   }
 
-  /** The code of a library begins with `#!lua name=...`. */
+  /**
+   * Skips a library of Redis functions and reports it as a loss. Its name is in the first line of
+   * its code: `#!lua name=...`.
+   */
   async #skipFunctions(): Promise<void> {
     const code = readString(new ByteReader(await this.#value(STRING)), () => {})
     const name = /name=(\w+)/.exec(code.toString('latin1', 0, 1024))?.[1] ?? 'without a name'
     this.#onLoss({ reason: `the library of functions ${name} is not imported` })
   }
 
-  /** Returns the bytes of a value. */
+  /** Reads one value of the given RDB type, and returns its bytes without decoding them. */
   async #value(type: number): Promise<Buffer> {
     const input = this.#input
     input.mark()
@@ -201,8 +210,9 @@ class RdbFile {
   }
 
   /**
-   * Skips an element of an old sorted set. Its score is text after a length byte. Lengths from 253
-   * on stand for NaN and the infinities, and have no text.
+   * Skips an element of a sorted set in the old RDB format, where the score is a length byte
+   * followed by text. The lengths 253 to 255 stand for NaN and the infinities, and no text follows
+   * them.
    */
   async #skipOldScore(): Promise<void> {
     await this.#input.skipStrings(1)
@@ -281,11 +291,14 @@ class Input {
   readonly #sum = new Crc64()
   readonly #reader = new ByteReader(Buffer.alloc(0))
   #buffer = Buffer.allocUnsafe(INITIAL_BYTES)
-  /** Positions in the buffer: of the mark, of the next byte, and after the last one. */
+  /**
+   * Positions in `#buffer`: where `mark` was last called, the next byte to read, and the end of the
+   * buffered data.
+   */
   #mark = 0
   #at = 0
   #end = 0
-  /** The bytes before this position are in the checksum. */
+  /** The bytes before this position in `#buffer` have already been added to the checksum. */
   #summed = 0
 
   constructor(chunks: AsyncIterable<Buffer>) {
@@ -337,7 +350,7 @@ class Input {
     }
   }
 
-  /** Returns a copy of the next bytes, which are fewer at the end of the file. */
+  /** Returns a copy of the next `length` bytes, or of fewer if the file ends first. */
   async upTo(length: number): Promise<Buffer> {
     this.mark()
     await this.#tryToHave(length)

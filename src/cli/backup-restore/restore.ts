@@ -60,14 +60,17 @@ class Batch {
     return this.#entries.has(idOf(entry))
   }
 
-  /** Returns true if the batch is full. */
+  /** Adds an entry, and returns true if the batch is now full. */
   add(entry: DumpEntry): boolean {
     this.#entries.set(idOf(entry), entry)
     this.#bytes += entry.value.length
     return this.#entries.size >= ENTRIES_AT_A_TIME || this.#bytes >= BYTES_AT_A_TIME
   }
 
-  /** Waits for all entries, and then throws the first error. */
+  /**
+   * Stores all entries concurrently. If some fail, waits for the others, and then throws the first
+   * error.
+   */
   async store(target: ImportTarget): Promise<void> {
     const sets = [...this.#entries.values()].map((entry) => importEntry(entry, target))
     const results = await Promise.allSettled(sets)
@@ -129,8 +132,8 @@ function refusal(error: unknown): Outcome {
     error instanceof ServerError &&
     (['ERR', 'OOM'].includes(error.replyCode) || (error.replyCode === 'NOPERM' && /\bkeys?\b/.test(error.message)))
   if (!isOfEntry && !(error instanceof ValueTooLargeError)) throw error
-  // Redis echoes the arguments of an unknown command. They are cut off, because they contain the
-  // value.
+  // Redis's error for an unknown command repeats the arguments. Remove them from the message,
+  // because they contain the cached value.
   return { isStored: false, loss: `not stored: ${error.message.replace(/, with args.*/s, '')}` }
 }
 

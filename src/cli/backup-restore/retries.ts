@@ -19,8 +19,8 @@ export async function withRetries<Result>(step: () => Promise<Result>): Promise<
 }
 
 /**
- * True for the errors that a failover causes for a while: a missing primary or replica, or a write
- * that was not confirmed or has an unknown outcome.
+ * Whether an error is temporary, so that a retry may succeed. A failover causes such errors: a
+ * missing primary or replica, or a write that was not confirmed or has an unknown outcome.
  */
 function mayPass(error: unknown): boolean {
   if (error instanceof NoReplicasError || (error instanceof ServerError && error.transient)) return true
