@@ -1,7 +1,7 @@
 /**
- * Lifecycle: decides when a starting member has all its copies, and when a stopping member begins
- * and has finished to transfer its slots. `node.ts` derives readiness and the end of a stop from
- * it.
+ * Lifecycle: decides when a starting member has received all its copies, when a stopping member
+ * begins to transfer its slots, and when it has transferred them all. `node.ts` uses this to report
+ * readiness and to finish a shutdown.
  */
 
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -35,8 +35,9 @@ export class Lifecycle {
   }
 
   /**
-   * Whether all copies that are assigned to this member are in sync now. A full member that has
-   * taken over slots does not wait for its copies, or no member would be ready after all restart.
+   * Whether all copies that are assigned to this member are in sync. As an exception, a member that
+   * has taken over slots and has refused copies for lack of memory does not wait for its copies.
+   * Otherwise no member of a full cluster would become ready after all have restarted.
    */
   hasAssignedCopies(): boolean {
     const { table } = this.#context
@@ -63,7 +64,8 @@ export class Lifecycle {
     const { table } = this.#context
     if (table.primaries + table.migrating === 0 && !this.#parts.conflicts.isPending()) return true
     const [self, view] = [this.#context.self().name, this.#context.view()]
-    // Members that are stopping or stopped accept no slots. A crashed member may return in time.
+    // Members that are stopping or stopped accept no slots, so there is no point in waiting for
+    // them. A crashed member is waited for, because it may restart in time to take slots.
     return view.ring.names.every((name) => name === self || view.isLeaving(name) || view.isConfirmedGone(name))
   }
 }

@@ -46,7 +46,10 @@ export interface LocalReplicaParts {
   readonly transfer: OwnershipTransfer
   readonly unassigned: Pick<UnassignedCopies, 'reviewSoon'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
-  /** Whether this member may take the slot over with its copy, and so must not follow a primary. */
+  /**
+   * Whether this member may use its copy to take the slot over. If so, it must not follow another
+   * primary, whose data would replace the copy.
+   */
   readonly isClaimed: (slot: number) => boolean
 }
 
@@ -118,8 +121,9 @@ export class LocalReplicas implements ReceiverEvents {
     // An invalidation rule already hides the new entry, so its value need not be computed.
     if (store.isInvalidated(entry)) return this.#applyWrite(entry, slot)
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
-      // The delta cannot be applied without the version before it. The copy is partial from now on,
-      // and must not keep an older version of the key.
+      // The delta cannot be applied, because this replica lacks the version of the key that it is
+      // based on. Any other version is now outdated and is removed, and the copy of the slot is
+      // marked as incomplete.
       if (isKnown) store.drop(key, keyStart, keyEnd, found)
       table.copyIncomplete(slot)
       return slot
@@ -147,8 +151,9 @@ export class LocalReplicas implements ReceiverEvents {
     const { key, keyStart, keyEnd } = entry
     hybrid.observe(entry)
     let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
-    // A copy with many entries is emptied over several turns, so it may still have a newer entry
-    // from another history. The primary's entry replaces that one.
+    // The store has a newer version of the key. That can be a leftover from another history,
+    // because a large copy takes several turns of the event loop to empty. The primary's entry must
+    // replace the leftover.
     if (outcome === 'stale' && store.peek(key, keyStart, keyEnd, this.#found, slot)) {
       store.drop(key, keyStart, keyEnd, this.#found)
       outcome = store.apply(entry, hybrid.physicalMs(), slot)
@@ -182,8 +187,8 @@ export class LocalReplicas implements ReceiverEvents {
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
     const { discards, table } = this.#context
     const streams = this.#streams
-    // A copy that is in sync needs no snapshot. A transfer can put it in sync without the primary's
-    // knowledge.
+    // A copy that is in sync needs no snapshot. The primary may send one anyway, if an ownership
+    // transfer has put the copy in sync without the primary's knowledge.
     if (streams.of(slot) !== receiver || table.isInSync(slot)) return false
     if (isFirst) streams.declined.delete(slot)
     else if (streams.declined.has(slot)) return false
@@ -229,8 +234,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Up to which time this member has received all changes of `owner`, in monotonic ms, or
-   * `-Infinity`.
+   * Returns the time up to which this member has received all key changes from the primary `owner`,
+   * in monotonic ms. Returns `-Infinity` if that primary does not report its changes.
    */
   changesUntilMs(owner: PeerIdentity): number {
     const receiver = this.#receivers.get(owner.name)
@@ -256,8 +261,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Handles a compare frame. It also starts following the primary if this member has ignored the
-   * earlier follow frame.
+   * Handles a compare frame, which has the primary's digests of some slots. If this member has
+   * ignored the earlier follow frame for these slots, it starts to follow the primary now.
    */
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const isAwaited = checks.some(({ slot }) => !this.#context.table.isInSync(slot))
@@ -266,9 +271,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Compares the copies with the digests in their primary's stream, and follows that primary from
-   * here on. An equal copy is in sync. Any other is emptied, unless it is partial and has followed
-   * the stream without a gap.
+   * Compares this member's copies with the digests that their primary has sent, and follows that
+   * primary from now on. A copy with an equal digest is marked as in sync. A copy that differs is
+   * emptied, unless it is known to be partial and has followed the stream without a gap.
    */
   #compare(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     const { table } = this.#context
@@ -280,7 +285,8 @@ export class LocalReplicas implements ReceiverEvents {
         const isCovered = streams.covers(slot, receiver, term)
         if (!isCovered) table.adopt(slot, term)
         if (!isCovered && (!sameTerm(table.term(slot), term) || this.#parts.isClaimed(slot))) continue
-        // Whether the copy has missed nothing since it was last compared or emptied.
+        // Whether the copy has received every write of the primary since the copy was last compared
+        // or emptied.
         const isContinued = isCovered || (fresh && sameTerm(table.copyTerm(slot), term))
         const isEqual = this.#isEqual(check) ?? (isContinued && table.isCopyComplete(slot))
         if (!isCovered) streams.cover(slot, receiver, term)
@@ -329,8 +335,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Handles a transfer record. A replica stays in sync under the new term. The target of the
-   * transfer becomes primary if it still accepts the transfer.
+   * Handles the record in a primary's stream that transfers slots to a new owner. If this member is
+   * the new owner and still accepts the transfer, it becomes primary. Otherwise its copies stay in
+   * sync under the new term.
    */
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
@@ -356,8 +363,8 @@ export class LocalReplicas implements ReceiverEvents {
       if (this.#streams.last(slot) !== receiver) continue
       table.adopt(slot, term)
       if (!sameTerm(table.term(slot), term)) continue
-      // The old stream still covers the slot until the new owner streams it, because the transfer
-      // may be reverted in the same stream.
+      // The slot stays attached to the old primary's stream until the new owner begins its own
+      // stream, because the old primary may still revert the transfer in its stream.
       this.#streams.cover(slot, receiver, term)
       if (!table.isCopyComplete(slot)) continue
       if (taken === null) {
@@ -365,8 +372,9 @@ export class LocalReplicas implements ReceiverEvents {
         if (!sameProcess(term, self())) this.#streams.transferred([slot], clock.now())
       } else {
         this.#streams.end(slot)
-        // The slot must not be reported as having another primary, or the old primary would fail
-        // the writes from before the transfer that wait for an acknowledgement.
+        // Forget that the old primary streams this slot. Otherwise the next acknowledgement would
+        // tell it that the slot has another primary, and it would fail the earlier writes that
+        // still wait for that acknowledgement.
         receiver.streamedSlots.delete(slot)
         table.take(slot, term)
         taken.add(slot)
@@ -391,7 +399,10 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
-  /** Called when the set of in-sync copies may have changed. Soon tells the affected primaries. */
+  /**
+   * Called when the set of in-sync copies may have changed. Schedules an acknowledgement with the
+   * new status to each primary that is affected.
+   */
   statusChanged(): void {
     for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
   }
@@ -426,9 +437,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * The maximum age of this member's copy in ms: the copy has everything that its primary wrote
-   * before then. Infinite unless the copy is in sync. The slot has had no other primary since then,
-   * except during a network partition.
+   * Returns an upper bound for the staleness of this member's copy, in ms: the copy has every write
+   * of its primary that is older than that. Except during a network partition, no other primary had
+   * the slot at that time. Returns `Infinity` if the copy is not in sync.
    */
   staleMs(slot: number, nowMs: number): number {
     const { table } = this.#context

@@ -19,15 +19,15 @@ export const QUIET_TICK_MS = 250
 /** For how long after a change the ticks keep the period `TICK_MS`. */
 export const FAST_TICKS_MS = 1000
 /**
- * Period of heartbeats to a member that observes this member's key changes. It must stay well below
- * `GAP_MS`. The timeouts for silence assume this period, and are extended for streams with a longer
- * one.
+ * Period of heartbeats to a member that has asked for this member's key changes. It must stay well
+ * below `GAP_MS`. The timeouts that detect a silent peer assume this period. For streams with rarer
+ * heartbeats, those timeouts are extended by the difference.
  */
 export const BEAT_MS = 100
 /**
- * Period of heartbeats to members that do not observe key changes. It is multiplied by the number
- * of peers divided by `MEMBERS_PER_QUIET_BEAT`, rounded up. Lower: more messages. Higher: an idle
- * member notices a silent peer later.
+ * Period of heartbeats to members that have not asked for key changes. In a large cluster the
+ * period grows: it is multiplied by `ceil(peers / MEMBERS_PER_QUIET_BEAT)`. Lower: more messages.
+ * Higher: an idle member notices a silent peer later.
  */
 export const QUIET_BEAT_MS = 2 * QUIET_TICK_MS
 export const MEMBERS_PER_QUIET_BEAT = 56
@@ -37,9 +37,9 @@ export const MEMBERS_PER_QUIET_BEAT = 56
  */
 export const REVIEW_MS = 1000
 /**
- * For how long after a change each review examines all slots. Must exceed
- * `IN_SYNC_BEFORE_RETURN_MS`. Afterwards, all slots are examined every `QUIET_REVIEW_MS`, in case a
- * change went unnoticed.
+ * For this time after a change of slots, copies or members, every periodic review examines all
+ * slots. It must exceed `IN_SYNC_BEFORE_RETURN_MS`. Afterwards, all slots are examined only every
+ * `QUIET_REVIEW_MS`, in case a change went unnoticed.
  */
 export const CHANGE_REVIEW_MS = 10_000
 export const QUIET_REVIEW_MS = 5000
@@ -49,9 +49,9 @@ export const QUIET_REVIEW_MS = 5000
  */
 export const OFFER_SCAN_MS = 250
 /**
- * Delay between the start of a planned stop and its first transfer, in which the other members
- * replace the stopping one as a replica. Lower: the requests of the first transfer also wait for
- * that work.
+ * Delay between the start of a planned stop and the first slot transfer. In this time, the other
+ * members find replicas to replace the stopping member. Lower: that work coincides with the first
+ * transfer, so requests for the transferred slots wait longer.
  */
 export const LEAVE_NOTICE_MS = 200
 
@@ -60,8 +60,9 @@ export const LEAVE_NOTICE_MS = 200
 /** Timeout of a call to another member. Lower: calls fail on busy machines. */
 export const CALL_TIMEOUT_MS = 1000
 /**
- * Delay before a failover, the fence or the majority lease repeats a failed call, and before a
- * takeover checks again whether a discard has finished. Lower: more calls to a busy member.
+ * Delay before a failed call to another member is repeated, in a failover, by the fence or for the
+ * majority lease. A failover also waits this long between checks whether a slot's old entries have
+ * been removed. Lower: more calls to a busy member.
  */
 export const RETRY_MS = 50
 
@@ -104,15 +105,16 @@ export const ACK_DELAY_MS = 25
  */
 export const STREAM_TURN_MS = 5
 /**
- * A busy member that lags behind its incoming streams gives them this multiple of the time that its
- * other work takes. Lower: it may not catch up. Higher: its requests wait longer.
+ * If a busy member lags behind its incoming replication streams, it spends up to this many times as
+ * long on applying them as on all its other work. Lower: the member may never catch up. Higher: its
+ * clients' requests wait longer.
  */
 export const STREAM_SHARE = 2
-/** Shortest time between two requests of a replica for a heartbeat. Lower: more messages. */
+/** A replica asks its primary for a heartbeat at most once in this time. Lower: more messages. */
 export const REFRESH_MS = 50
 /**
- * A replica is in sync only if it has acknowledged everything older than this. Lower: fewer targets
- * for transfers on a slow network.
+ * A replica counts as in sync only if it has acknowledged all messages that are older than this
+ * time. Lower: on a slow network, fewer replicas qualify to take over a slot in a planned transfer.
  */
 export const IN_SYNC_MS = 1000
 
@@ -121,8 +123,8 @@ export const IN_SYNC_MS = 1000
 /** Size at which a snapshot message is complete. Higher: longer pauses of both members. */
 export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
 /**
- * Limit for the unacknowledged snapshot messages in a stream. Higher: writes wait longer behind
- * them.
+ * Limit for the unacknowledged snapshot messages in a stream. Higher: new writes queue behind more
+ * snapshot data, and reach the replica later.
  */
 export const SNAPSHOT_WINDOW_PARTS = 4
 /**
@@ -140,24 +142,28 @@ export const MAX_SNAPSHOT_ENTRIES = 512
 
 /**
  * Every `ROUND_MS`, a member that is short of memory samples `ROUND_VICTIMS` entries, and asks
- * their primaries to evict `ROUND_SHARE` of its used memory in total. Higher share or shorter
- * period: fewer writes have to evict first, and more is evicted than necessary.
+ * their primaries to evict `ROUND_SHARE` of its used memory in total. With a higher share or a
+ * shorter period, fewer writes have to wait for an eviction, but more entries are evicted than
+ * necessary.
  */
 export const ROUND_MS = 10
 export const ROUND_SHARE = 1 / 256
 export const ROUND_VICTIMS = 8
 /**
- * One request evicts at most this share of the bytes in the slots that it names. Higher: a small
- * set of slots may lose its hot keys.
+ * When a member asks a primary to evict from a set of slots, the primary evicts at most this share
+ * of the bytes in those slots. Higher: a small set of slots may lose its hot keys.
  */
 export const MAX_REQUESTED_SHARE = 1 / 8
 /**
- * A snapshot may exceed the memory limit by this share if nothing can be evicted, because scripts
- * and bursts can leave a member that full. Lower: such a member does not become ready after its
- * restart.
+ * If nothing can be evicted, a replica that receives a snapshot may exceed its memory limit by this
+ * share. Scripts and bursts of writes can push a member that far over its limit, and after a
+ * restart it must be able to load the same data again. Lower: such a member does not become ready.
  */
 export const SNAPSHOT_EXCESS_SHARE = 1 / 16
-/** Shortest time between two warnings about copies that do not fit. */
+/**
+ * Shortest time between two log warnings that a copy of a slot does not fit into this member's
+ * memory.
+ */
 export const GIVE_UP_LOG_MS = 60_000
 
 // Replicas of this member's slots
@@ -195,8 +201,8 @@ export const SILENT_MS = 2000
  */
 export const COMPARED_SLOTS = 128
 /**
- * After the store has removed invalidated entries, anti-entropy pauses for at most this many
- * heartbeats, so that the replicas can remove them too.
+ * Anti-entropy pauses while the store removes invalidated entries. Afterwards it pauses for at most
+ * this many more heartbeats, so that the replicas can finish removing them too.
  */
 export const MAX_SKIPPED_BEATS = 40
 /** Anti-entropy skips a replica whose backlog exceeds this size. */
@@ -211,41 +217,45 @@ export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
  */
 export const PRIMARY_SILENCE_MS = 5000
 /**
- * How long an owner waits for the acknowledgements of its replicas before an unassigned copy may be
- * deleted. Must be below `CALL_TIMEOUT_MS`.
+ * Before a member deletes a copy that is no longer assigned to it, it asks the slot's owner. The
+ * owner waits up to this time for its replicas to acknowledge all writes. Must be below
+ * `CALL_TIMEOUT_MS`.
  */
 export const IN_SYNC_BEFORE_DELETE_MS = 500
 /**
- * Limit for the entries that one turn removes when it discards copies or serves requests for
- * evictions. That takes a few ms. Higher: longer pauses.
+ * Limit for the entries that are removed in one turn of the event loop, when copies of slots are
+ * emptied or another member has asked for evictions. Removing that many takes a few ms. Higher:
+ * longer pauses.
  */
 export const DELETED_ENTRIES_PER_TURN = 512
 
 // Transfer of ownership
 
 /**
- * Number of slots that a failover takes over in one turn: 1,024, and 64 in simulations with few
- * slots. Higher: longer pauses, by up to 10 ms for each thousand. Lower: more terms.
+ * Number of slots that a failover takes over in one turn of the event loop: 1,024, or 64 in
+ * simulations with few slots. Higher: the event loop pauses longer, by up to 10 ms per thousand
+ * slots. Lower: a failover may create more distinct terms.
  */
 export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
 /**
- * How long a transfer waits at most for all replicas to acknowledge the last writes, before it
- * writes its transfer record.
+ * Before a primary hands slots to a new owner, it waits up to this time for all replicas to
+ * acknowledge its last writes.
  */
 export const TRANSFER_SYNC_MS = 200
 /**
- * The target of a transfer accepts it only within this time after its response to the offer. Must
- * be below `TAKE_BACK_MS` on all members.
+ * A member that was offered slots accepts their transfer only within this time after it has
+ * responded to the offer. Must be below `TAKE_BACK_MS` on all members.
  */
 export const ACCEPT_WITHIN_MS = 1000
 /**
- * How long the old owner waits for the confirmation of a transfer, before it asks the target
- * whether it may take the slots back.
+ * How long the old owner waits for the new owner to confirm a slot transfer. After that, it asks
+ * the new owner whether it may take the slots back.
  */
 export const TAKE_BACK_MS = 2000
 /**
- * Number of slots that move to one member at a time: 128, and 16 in simulations with few slots.
- * Their requests wait for the CPU time that all of them need. Lower: a transfer takes longer.
+ * Number of slots that are transferred to a member in one batch: 128, or 16 in simulations with few
+ * slots. Higher: requests for these slots wait longer, because they wait until the whole batch is
+ * processed. Lower: moving all slots takes longer.
  */
 export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
 /**
@@ -254,14 +264,15 @@ export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
  */
 export const HURRIED_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
 /**
- * Number of slots in the first transfer of a process. Each further batch is twice as large, up to
- * the limit. Higher: requests wait longer for the first batch.
+ * Number of slots in the first batch that a process transfers to another member. Each further batch
+ * is twice as large, up to `TRANSFER_BATCH_SLOTS`. Higher: requests for the slots of the first
+ * batch wait longer.
  */
 export const FIRST_BATCH_SLOTS = 16
 /**
- * Transfers are paced to one slot in this time. A third of all slots then takes about 3 s, which a
- * stopping member spends draining anyway. Lower: requests wait for the CPU. Higher: slots return to
- * their preferred owners later.
+ * Slot transfers are rate-limited to an average of one slot per this many ms. Moving a third of all
+ * slots then takes about 3 s, which a stopping member spends on draining its clients anyway. Lower:
+ * transfers take CPU time from requests. Higher: slots return to their preferred owners later.
  */
 export const TRANSFER_SLOT_MS = 0.5
 /**
@@ -283,7 +294,8 @@ export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
 // Failover
 
 /**
- * How long a failover candidate leaves a slot to a member with a better copy before it asks again.
+ * If another member has a better copy of a slot, a failover candidate waits this long for that
+ * member to take over. Then it queries all members again.
  */
 export const YIELD_TO_BETTER_COPY_MS = 500
 /** If the best candidate has not taken a slot over within this time, the next one does. */
@@ -291,19 +303,20 @@ export const CANDIDATE_TIMEOUT_MS = 10_000
 /** Delay before a member in a minority takes over slots, so that a majority can respond. */
 export const MINORITY_WAIT_MS = 5000
 /**
- * If this member did not accept a slot that was transferred to it, and the sender has not taken the
- * slot back within this time, this member takes it over. Must exceed `TAKE_BACK_MS`.
+ * If a slot was transferred to this member but this member did not accept it, the old owner should
+ * take the slot back. If that has not happened within this time, this member takes the slot over in
+ * a failover. Must exceed `TAKE_BACK_MS`.
  */
 export const IDLE_TRANSFER_MS = 3000
 /**
- * How long a failover waits for a live member's response. Without it, the candidate takes a
- * minority term.
+ * How long a failover candidate waits for the responses of all live members. If one is still
+ * missing then, the candidate takes over under a minority term, which ranks below a quorum term.
  */
 export const MAX_ROUND_MS = 10_000
 /**
- * How long a replica acknowledges no writes after a failover candidate has asked for its position.
- * Must exceed the time that the candidate needs to ask all members. Higher: writes wait longer
- * after a false suspicion.
+ * After a failover candidate has queried a replica, the replica acknowledges no writes of the old
+ * primary for this time. Must exceed the time that the candidate needs to query all members.
+ * Higher: writes wait longer if the primary was wrongly declared dead.
  */
 export const VOTE_MS = 400
 /**
@@ -320,17 +333,18 @@ export const RECORD_COPIES_MS = 5000
  */
 export const CURRENT_ON_DISK_MS: number = CURRENT_MS + RECORD_COPIES_MS + 2000
 /**
- * A minority or provisional term is replaced by one of a higher rank after its cause has been gone
- * for this time.
+ * A primary with a minority or provisional term takes a term of a higher rank after this time. For
+ * a minority term, the time counts from when a majority is reachable again. For a provisional term,
+ * it counts from when no absent member can have a better copy.
  */
 export const QUORUM_TERM_AFTER_MS = 10_000
 
 // Change stream
 
 /**
- * If a primary has not confirmed for this time that it has reported all key changes, this member
- * tells its listeners that any key may have changed. Higher: clients keep old values for longer.
- * Lower: busy members and slow links empty the caches of clients.
+ * If a primary has not confirmed for this time that it reports all key changes, this member tells
+ * its listeners that any key may have changed. Higher: clients keep old values for longer. Lower: a
+ * busy member or a slow link makes clients flush their local caches needlessly.
  */
 export const GAP_MS = 1000
 /**
@@ -342,18 +356,20 @@ export const OBSERVE_LINGER_MS = 10_000
 // Fence
 
 /**
- * After a pause of the event loop of this length, this member may have lost its slots, and is
- * fenced.
+ * If the event loop was blocked for at least this time, other members may have taken over this
+ * member's slots. This member is then fenced: it executes no requests until they confirm its
+ * ownership.
  */
 export const STALL_MS = 1000
 /**
- * For this time after a pause of the event loop, the writes of clients are refused, because they
- * may have waited in the sockets.
+ * For this time after a long pause of the event loop, clients' writes are refused. They may have
+ * waited in the socket buffers throughout the pause, and could overwrite newer values.
  */
 export const AFTER_STALL_MS = 100
 /**
- * After this time without an acknowledgement from any peer, this member may be isolated, and is
- * fenced. Must exceed `BEAT_MS`.
+ * If no peer has acknowledged anything for this time, this member may be cut off from the cluster.
+ * It is then fenced: it executes no requests while it asks the others to confirm its ownership.
+ * Must exceed `BEAT_MS`.
  */
 export const ISOLATED_MS = 1000
 /**
@@ -362,9 +378,10 @@ export const ISOLATED_MS = 1000
  */
 export const FENCE_MS = 500
 /**
- * After an absence of `LONG_PAUSE_MS`, this member was probably declared dead and has lost its
- * slots. It then stays fenced for up to `LONG_FENCE_MS`, because a missing response may be the one
- * that says so. New connections take up to a second on a busy machine.
+ * A member that was paused or cut off for `LONG_PAUSE_MS` was probably declared dead and has lost
+ * its slots. It then waits up to `LONG_FENCE_MS` for the responses of all members before it serves
+ * again, because any missing response could report the new owner. On a busy machine, new
+ * connections take up to a second.
  */
 export const LONG_PAUSE_MS = 2500
 export const LONG_FENCE_MS = 2000
@@ -378,8 +395,9 @@ export const LONG_FENCE_MS = 2000
  */
 export const LEASE_MS = 1000
 /**
- * After a voter has confirmed a slot to a primary, it confirms the slot to no other one for this
- * time. Must exceed `LEASE_MS` on all members, by more than their clocks drift apart.
+ * After a voter has confirmed that a primary owns a slot, it refuses to confirm that slot to any
+ * other primary for this time. On all members, this must exceed `LEASE_MS` by more than their
+ * clocks can drift apart.
  */
 export const PROMISE_MS = 1100
 /**
@@ -412,19 +430,20 @@ export const TABLE_RETRY_MS = 1000
 // Conflicts
 
 /**
- * After this time in contact with all members, a member has heard of any competing history of its
- * slots, and trims its write log. Lower: keys of a losing history may be forgotten. Higher: a later
- * partition evicts more keys.
+ * After this time in contact with all members, a member would have heard if another primary had
+ * taken over one of its slots, so it begins to trim its write log. Lower: a deposed primary may
+ * have forgotten keys that it must report. Higher: a later partition evicts more keys.
  */
 export const CALM_MS = 10_000
 /**
- * While all members are in contact, writes of this age are part of every later history, and leave
- * the write log. Must exceed `ISOLATED_MS` plus the clock skew.
+ * While all members are in contact, a write of this age is assumed to survive any later failover,
+ * so its key is removed from the write log. Must exceed `ISOLATED_MS` plus the clock skew.
  */
 export const SHARED_AFTER_MS = 3000
 /**
  * The write log uses this share of the store's capacity, up to the maximum. A record needs 12 bytes
- * plus its key. Lower: after a shorter partition, whole slots are evicted instead of single keys.
+ * plus its key. Lower: the log overflows sooner during a partition, and whole slots must then be
+ * evicted instead of single keys.
  */
 export const WRITE_LOG_SHARE = 1 / 32
 export const MAX_WRITE_LOG_BYTES = 8 * 1024 * 1024
@@ -446,12 +465,15 @@ export const CONFLICT_CALL_BYTES = 256 * 1024
 export const TAG_RULES_MS = 400
 
 /**
- * Limit for the tag rules in one call, at 16 bytes each. Higher: more is repeated after a failed
- * call.
+ * Limit for the tag invalidation rules in one call to another member. A rule needs 16 bytes.
+ * Higher: more rules must be sent again after a failed call.
  */
 export const TAG_RULES_PER_CALL = 4096
 
 // Limits of bookkeeping
 
-/** Number of transfer offers whose result the target remembers, for old owners that ask later. */
+/**
+ * A member remembers the outcome of this many offers of slots that it has received, because the old
+ * owner may ask later whether the transfer succeeded.
+ */
 export const MAX_REMEMBERED_OFFERS = 1000

@@ -70,19 +70,24 @@ export class PrimaryWrites {
   invalidate(rule: InvalidationRule): void {
     this.#parts.routingTables.invalidate(rule, true)
     if (rule.scope !== 'database' || isSharded(rule.database)) return
-    // The flush of an unsharded database also travels in the stream, in order with the writes.
-    // Otherwise a replica would have to scan the whole slot for the entries that the flush covers.
+    // The flush of an unsharded database is also sent in the replication stream, so that replicas
+    // apply it in order with the writes. If it arrived after newer writes, a replica would have to
+    // scan the whole slot to find the entries from before the flush.
     for (const sender of this.#replicas.of(UNSHARDED_SLOT)) sender.write((frames) => frames.rule(rule))
   }
 
-  /** Reports a read to the other copies, so that all copies agree on which entries are hot. */
+  /**
+   * Reports a read of the entry to the other members that have a copy of its slot, so that all of
+   * them agree on which entries are hot.
+   */
   onEntryRead(entry: Entry, slot: number, accessMark: number): void {
     if (!this.#table.isPrimary(slot)) this.#parts.streams.of(slot)?.reportRead(entry)
     else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark)
   }
 
   /**
-   * Called when the store has evicted or expired an entry. A primary has its replicas remove it.
+   * Called when the store has evicted or expired an entry. If this member is primary of the slot,
+   * it tells the replicas to remove the entry too.
    */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
@@ -91,10 +96,13 @@ export class PrimaryWrites {
     this.#replicas.writeDrop(entry, slot)
   }
 
-  /** Reports an entry that was invalidated by a tag, without a keyspace notification. */
+  /**
+   * Tells the listeners for key changes that a tag invalidation has removed the entry. This causes
+   * no keyspace notification.
+   */
   onEntryInvalidated(entry: Entry, slot: number): void {
-    // A migrating slot counts too, because its transfer can be reverted without a listener's
-    // `reset`.
+    // The change is also reported for a slot that this member is transferring. If the transfer is
+    // reverted, listeners may get no `reset`, so they would never hear of the change.
     if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
       this.#changes.report(entry, EventCode.PlainDelete)
   }

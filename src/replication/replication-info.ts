@@ -11,8 +11,8 @@ export interface ReplicaCopy {
 }
 
 /**
- * The two objects that can describe a member's copy, shared by all slots, and the test that chooses
- * between them.
+ * Describes one member's copies in reports. To save allocations, all slots share the two objects
+ * `complete` and `partial`, and `isInSync` tells which of them applies to a slot.
  */
 interface MemberCopies {
   readonly isInSync: (slot: number, own: boolean) => boolean
@@ -20,7 +20,7 @@ interface MemberCopies {
   readonly partial: ReplicaCopy
 }
 
-/** The replication from this member to one replica. */
+/** The state of the replication stream from this member to one replica. */
 export interface ReplicaInfo {
   readonly name: string
   /** Time since the replica's last acknowledgement, or 0 if it has no backlog. */
@@ -40,7 +40,10 @@ export class ReplicationInfo {
     this.#routingTables = routingTables
   }
 
-  /** Changes whenever the result of `copies` may change. */
+  /**
+   * A string that changes whenever the result of `copies` may have changed, so that callers can
+   * cache that result.
+   */
   get version(): string {
     let incomplete = 0
     for (const sender of this.#replicas.all()) incomplete += sender.incompleteSlots.size
@@ -48,10 +51,10 @@ export class ReplicationInfo {
   }
 
   /**
-   * Returns a function that lists the replicas of a slot in preference order. For this member's
-   * slots, the replicas have reported whether they are in sync. For other slots, their routing
-   * tables tell. The function is valid for one turn, and returns the same object for equal
-   * elements.
+   * Returns a function that lists the replicas of a slot in preference order, and whether each is
+   * in sync. For this member's slots, that comes from the replicas' acknowledgements, and for other
+   * slots from their routing tables. The function is valid only in the current turn of the event
+   * loop. Equal list elements are the same object.
    */
   copies(): (slot: number) => ReplicaCopy[] {
     const { table } = this.#context
@@ -103,10 +106,16 @@ export class ReplicationInfo {
     }
     return {
       backlogBytes,
-      /** Time since the slowest replica with a backlog acknowledged anything. */
+      /**
+       * Among the replicas with unacknowledged messages: the longest time since one has
+       * acknowledged anything.
+       */
       lagSeconds: lagMs / 1000,
       replicaSlotsOutOfSync,
-      /** Time since all in-sync replicas of this member's slots were last compared. */
+      /**
+       * Time since anti-entropy last finished comparing all in-sync slots with a replica, in ms.
+       * The value is that of the replica with the oldest comparison.
+       */
       sinceComparedMs,
     }
   }

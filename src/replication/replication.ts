@@ -92,7 +92,10 @@ export class Replication {
   routeVersion = 1
   readonly #wake: () => void
 
-  /** `wake` is called if the next tick should come soon, whatever the last one has returned. */
+  /**
+   * Replication calls `wake` when it needs the next `tick` soon, even if the last `tick` has
+   * returned a long delay.
+   */
   constructor(options: ReplicationOptions, wake: () => void) {
     this.#wake = wake
     this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
@@ -109,8 +112,8 @@ export class Replication {
       publicationChanged: (primaries) => {
         this.#scheduler.noteChange()
         this.#routingTables.changed(primaries)
-        // The lease is renewed after the broadcast, because voters confirm only the slots that they
-        // know to be this member's.
+        // The majority lease is renewed after the new routing table is broadcast, because a voter
+        // confirms a slot only if it already knows that this member owns the slot.
         if (primaries) this.#lease.primariesChanged()
         this.#localReplicas.statusChanged()
       },
@@ -136,8 +139,8 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#lifecycle.isStopping || !options.reach.reachesMost,
-      // A member that has left takes over no slots: it is about to exit, and they would need a
-      // second failover.
+      // A member that has left the cluster takes over no slots. It is about to exit, so the slots
+      // would need a second failover.
       mayStartFailover: () => !this.#fence.hasLeft && options.mayStartFailover(),
       isFenced: () => this.#fence.isFenced,
       mayCopiesReturn: () =>
@@ -145,8 +148,8 @@ export class Replication {
       routesChangedSoon: () => this.#routesSoon(),
     }
     this.#context = context
-    // Created before the routing table broadcast, so that a new connection carries the tag rules
-    // first.
+    // `TagRuleSync` is created before `RoutingTableBroadcast`, so that the tag invalidation rules
+    // are sent first on a new connection.
     this.#tagRules = new TagRuleSync(context)
     const streams = new SlotStreams(context)
     this.#evictions = new Evictions(context)
@@ -216,14 +219,17 @@ export class Replication {
     options.calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
   }
 
-  // Called by the cache.
+  // The following methods are called by the cache.
 
   /** Whether this member may execute requests for the slot now. */
   executes(slot: number): boolean {
     return this.#admission.executes(slot)
   }
 
-  /** Whether this member may write to the slot now. A lock on the slot does not matter. */
+  /**
+   * Whether this member may write to the slot now. Unlike `executes`, this ignores whether a
+   * transaction has locked the slot.
+   */
   acceptsWrites(slot: number): boolean {
     return this.#admission.acceptsWrites(slot)
   }
@@ -233,7 +239,10 @@ export class Replication {
     return this.#lease.delaysAny
   }
 
-  /** Locks slots for a transaction. They execute no other requests and are not transferred. */
+  /**
+   * Locks slots for a transaction. While a slot is locked, no other requests for it are executed,
+   * and it is not transferred to another member.
+   */
   lockSlots(slots: Iterable<number>): void {
     for (const slot of slots) this.#table.lockedSlots.add(slot)
   }
@@ -286,7 +295,10 @@ export class Replication {
     return this.#fence.isFenced
   }
 
-  /** Whether the process was just paused, so that the requests read now have an unknown age. */
+  /**
+   * Whether the process has just resumed from a long pause. Requests that are read now may have
+   * waited in the sockets for an unknown time.
+   */
   get wasPaused(): boolean {
     return this.#fence.wasPaused
   }
@@ -300,9 +312,10 @@ export class Replication {
   }
 
   /**
-   * The maximum age of this member's copy in ms. It is measured at the start of this turn, because
-   * every request in the turn was sent before that. Infinite if the copy is not in sync, or while
-   * this member is fenced.
+   * Returns an upper bound for the staleness of this member's copy of the slot, in ms. It is
+   * measured at the start of this turn of the event loop, because all requests in the turn were
+   * sent before then. Returns `Infinity` if the copy is not in sync, or while this member is
+   * fenced.
    */
   staleMs(slot: number): number {
     return this.#fence.isFenced
@@ -365,8 +378,8 @@ export class Replication {
   }
 
   /**
-   * Calls `write`. The write log counts its keys as acknowledged only after the returned function
-   * is called.
+   * Calls `write`, and logs the keys that it writes as not yet acknowledged to the client. Returns
+   * a function that marks these writes as acknowledged in the write log.
    */
   unacknowledged(write: () => void): () => void {
     return this.#conflicts.log.withhold(write)
@@ -405,8 +418,9 @@ export class Replication {
   }
 
   /**
-   * Waits for `wanted` replicas, and reports how far back their copies have all writes. See
-   * `AckWaiters.spans`.
+   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or until
+   * `timeoutMs` has passed. `done` gets, for each replica, the time for which it has received all
+   * writes. `AckWaiters.spans` has the details.
    */
   replicaSpans(
     slots: readonly number[],
@@ -418,19 +432,26 @@ export class Replication {
     this.#ackWaiters.spans(slots, wanted, ageMs, timeoutMs, done)
   }
 
-  /** Reports a read to the other copies of the slot, so that they know the hot keys. */
+  /**
+   * Reports a read of the entry to the other members that have a copy of its slot, so that all of
+   * them agree on which entries are hot.
+   */
   onEntryRead(entry: Entry, slot: number, accessMark: number): void {
     this.#primaryWrites.onEntryRead(entry, slot, accessMark)
   }
 
   /**
-   * Called when the store has evicted or expired an entry. A primary has its replicas remove it.
+   * Called when the store has evicted or expired an entry. If this member is primary of the slot,
+   * it tells the replicas to remove the entry too.
    */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     this.#primaryWrites.onEntryDropped(entry, slot, evicted)
   }
 
-  /** Reports an entry that was invalidated by a tag, without a keyspace notification. */
+  /**
+   * Tells the listeners for key changes that a tag invalidation has removed the entry. This causes
+   * no keyspace notification.
+   */
   onEntryInvalidated(entry: Entry, slot: number): void {
     this.#primaryWrites.onEntryInvalidated(entry, slot)
   }
@@ -462,7 +483,7 @@ export class Replication {
     return this.#routingTables.of(name, this.#view.generationOf(name))
   }
 
-  // Called by `node.ts`.
+  // The following methods are called by `node.ts`.
 
   setView(view: ClusterView): void {
     this.#view = view
@@ -473,8 +494,8 @@ export class Replication {
   }
 
   memberPresent(peer: PeerIdentity): void {
-    // A member is new only if it has no stream yet, because gossip also reports changes of known
-    // members.
+    // Gossip also calls this method for changes of members that are already known. So a member
+    // counts as new only if there is no replication stream to it yet.
     this.#stability.memberPresent(this.#replicas.sender(peer) === undefined)
     this.#replicas.memberPresent(peer)
     this.#fence.onStreamsChanged()
@@ -495,8 +516,8 @@ export class Replication {
   }
 
   /**
-   * Called when this member learns that another one had declared it dead. Slots may have changed
-   * their owners since, so none of its copies counts as in sync.
+   * Called when this member learns that a peer had declared it dead. Slots may have changed their
+   * owners since then, so all copies that this member keeps as a replica are marked as out of sync.
    */
   onDeclaredDead(): void {
     this.#failover.cancelAll()
@@ -517,12 +538,18 @@ export class Replication {
     this.#localReplicas.acknowledge()
   }
 
-  /** Ends the pacing of transfers, so that a stopping member finishes in time. */
+  /**
+   * Turns off the rate limit for slot transfers, so that a stopping member hands over all its slots
+   * in time.
+   */
   hurry(): void {
     this.#transfer.hurry()
   }
 
-  /** Fences this member for good, because it announces that it has left the cluster. */
+  /**
+   * Called when this member announces that it has left the cluster. From then on, it executes no
+   * more requests as a primary.
+   */
   onLeft(): void {
     this.#fence.onLeft()
   }
@@ -532,12 +559,17 @@ export class Replication {
     this.#volume.onLeft()
   }
 
-  /** Lets the slots without an owner stop waiting for absent members. Returns their number. */
+  /**
+   * Forces the failover of all slots without an owner, so that it no longer waits for absent
+   * members. Returns the number of these slots.
+   */
   forceFailover(): number {
     return this.#failover.force()
   }
 
-  /** Whether everything that can be transferred has been transferred. */
+  /**
+   * Whether this member has transferred all its slots, or no member is left that could take them.
+   */
   isDrained(): boolean {
     return this.#lifecycle.isDrained()
   }
@@ -581,7 +613,10 @@ export class Replication {
       inSyncSlots: this.#table.inSyncSlots,
       unownedSlots: this.#failover.unownedSlots,
       ...this.replicationInfo.streamStats(),
-      /** Live members that cannot be reached, and whose slots were assigned to others. */
+      /**
+       * The number of live members that this member cannot stream to, and that were replaced as
+       * replicas.
+       */
       unreachableReplicas: this.#replicas.unreachable,
       snapshotBytesTotal: this.#replicas.snapshotTotals.bytes,
       snapshotEntriesTotal: this.#replicas.snapshotTotals.entries,
@@ -591,14 +626,20 @@ export class Replication {
       failedOverTotal: this.#failover.failedOverTotal,
       /** Slots taken over without a complete copy. */
       slotsLostTotal: this.#lostSlots.lostTotal,
-      /** Lost slots for which a member has returned with a better copy. */
+      /**
+       * The number of slots that were taken over without a complete copy, and for which a member
+       * later returned with a better copy.
+       */
       slotsFoundTotal: this.#lostSlots.foundTotal,
       deposedTotal: this.#stepDown.deposedTotal,
       conflictsTotal: this.#conflicts.evictedTotal,
       droppedWritesTotal: this.#conflicts.droppedTotal,
       refusedTotal: this.#pressure.refusedTotal,
       staleEntriesDiscardedTotal: this.#localReplicas.replacedEntriesTotal,
-      /** Copies of this member that were in sync and differed from their primary. */
+      /**
+       * How often a copy on this member differed from its primary, although it had followed the
+       * stream without a gap.
+       */
       differedTotal: this.#localReplicas.differedTotal,
     }
   }

@@ -57,7 +57,10 @@ export class Scheduler {
   /** When slots, copies or members were last changing, in monotonic ms. */
   #changedMs = 0
 
-  /** `wake` asks the caller of `tick` to call it soon, whatever the last tick has returned. */
+  /**
+   * The scheduler calls `wake` when it needs the next `tick` soon, even if the last `tick` has
+   * returned a long delay.
+   */
   constructor(context: Context, parts: ScheduledParts, wake: () => void) {
     this.#context = context
     this.#parts = parts
@@ -77,7 +80,8 @@ export class Scheduler {
     const { stability, tagRules, transfer, volume } = this.#parts
     const nowMs = clock.now()
     const lastMs = this.#tickedMs
-    // Timers may fire a little early. The margin keeps such a tick from missing its period.
+    // Timers may fire a little early. A margin is added to the time, so that work that is due at
+    // this tick is not put off to the next one.
     this.#tickedMs = nowMs + TICK_MS / 5
     const isDue = (periodMs: number, phaseMs: number = 0): boolean =>
       Math.floor((this.#tickedMs - phaseMs) / periodMs) > Math.floor((lastMs - phaseMs) / periodMs)
@@ -86,7 +90,8 @@ export class Scheduler {
     conflicts.tick(stability.checkCalm(nowMs))
     if (this.#isChanging(nowMs)) this.#changedMs = nowMs
     const hasChanged = nowMs - this.#changedMs < CHANGE_REVIEW_MS
-    // Each of the three reviews reads all slots, so they run in different ticks.
+    // The three periodic reviews below each read all slots. They are scheduled in different ticks,
+    // to keep each pause of the event loop short.
     const reviewsSlots = hasChanged || isDue(QUIET_REVIEW_MS)
     if (isDue(REVIEW_MS)) this.#reviewPrimaries(nowMs, reviewsSlots)
     if (isDue(REVIEW_MS, QUIET_TICK_MS)) this.#reviewCopies(nowMs, hasChanged || isDue(QUIET_REVIEW_MS, QUIET_TICK_MS))
@@ -97,7 +102,8 @@ export class Scheduler {
     tagRules.tick(nowMs)
     changes.tick(nowMs)
     const isBeat = isDue(replicas.quietBeatMs)
-    // The message with the digests of the comparison also serves as the heartbeat.
+    // Anti-entropy runs just before the heartbeats, so that its message with the digests can serve
+    // as the heartbeat.
     if (isBeat) replicas.compareInSync(nowMs)
     for (const sender of replicas.all()) if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     transfer.checkPending(nowMs)

@@ -1,12 +1,14 @@
 /**
- * Tag rule sync: passes the rules for tags on to members that INVALIDATE did not reach.
+ * Tag rule sync: passes the invalidation rules for tags on to members that INVALIDATE did not
+ * reach.
  *
  * There are too many of these rules for the routing table. Each member therefore sends every peer
  * the rules that the peer's process has not confirmed: regularly, and first of all on a new
  * connection.
  *
- * Observers of changes hear of each key when the store applies a rule to it. If the store needs
- * longer than `TAG_RULES_MS` for that, they get a reset.
+ * Listeners for key changes are told of each key when the store applies a rule to that key. If the
+ * store needs longer than `TAG_RULES_MS` to apply a rule, they are told that any key may have
+ * changed.
  */
 import { ByteReader, ByteWriter, NO_BYTES } from '../lib/bytes.ts'
 import { CallKind } from '../model/call-kind.ts'
@@ -28,8 +30,9 @@ export class TagRuleSync {
   readonly #peers = new Map<string, Progress>()
   #lastRoundMs = 0
   /**
-   * The number of the newest tag rule at the previous round, which the store should have applied by
-   * now, and at the last reset of the observers.
+   * Two sequence numbers of tag rules. `#due` is the newest rule at the previous periodic check,
+   * which the store should have applied by now. `#reset` is the newest rule when the listeners for
+   * key changes were last told that any key may have changed.
    */
   #due = 0
   #reset = 0

@@ -20,7 +20,9 @@ export interface UnassignedCopyParts {
   readonly streams: SlotStreams
   readonly replicas: Pick<Replicas, 'inSyncForMs'>
   readonly ackWaiters: Pick<AckWaiters, 'spans'>
-  /** Whether this member may take the slot over with its copy, and must therefore keep it. */
+  /**
+   * Whether this member may use its copy to take the slot over, and must therefore keep the copy.
+   */
   readonly isClaimed: (slot: number) => boolean
 }
 
@@ -64,7 +66,8 @@ export class UnassignedCopies {
   }
 
   /**
-   * On the owner: selects the slots whose replicas are in sync and have acknowledged all writes.
+   * On the owner: selects the slots of which the caller may delete its copy, because their assigned
+   * replicas are in sync and have acknowledged all writes.
    */
   #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
     const nowMs = this.#context.clock.now()

@@ -6,9 +6,9 @@
  * the owner of the slot. The owner evicts these keys, because its values may be older than a write
  * that a client relies on. Keys that the eviction policy protects stay as they are.
  *
- * If a partition divided the members in half, no side is the majority. If the owner has then
- * written nothing since the histories forked, it says so, and the deposed primary takes the slot
- * back.
+ * A partition into two equal halves is a special case, because neither side has a majority. If the
+ * owner has written nothing since the histories forked, its response says so, and the deposed
+ * primary takes the slot back.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -52,26 +52,33 @@ interface Claim {
 /** The part of a `ConflictingKeys` call that concerns one slot. */
 interface Part {
   readonly slot: number
-  /** When the histories forked, if the caller claims the slot back. 0 if it does not. */
+  /**
+   * If the caller wants to take the slot back: the stamp time at which its history and the owner's
+   * history forked. Otherwise 0.
+   */
   readonly forkStampMs: number
   readonly keys: readonly Buffer[] | 'all'
 }
 
 export class Conflicts {
   /**
-   * Counts of conflicting keys: evicted here, or protected, so that the deposed primary's write was
-   * dropped instead.
+   * Counters for the keys that deposed primaries have reported to this member. A key is evicted
+   * here if the eviction policy allows that. Otherwise the key keeps its value, and the deposed
+   * primary's write counts as dropped.
    */
   evictedTotal = 0
   droppedTotal = 0
   readonly log: WriteLog
   readonly #context: Context
   readonly #parts: ConflictParts
-  /** Every history has the writes before this stamp time, so these cannot conflict. */
+  /**
+   * Writes before this stamp time are old enough to be part of every history of their slot, so they
+   * cannot cause a conflict.
+   */
   #sharedStampMs = 0
   /**
-   * By slot that got a new history in this turn: the stamp from which that history may lack this
-   * member's writes.
+   * For each slot that got a new history in this turn of the event loop: the stamp from which the
+   * new history may lack this member's writes.
    */
   readonly #forks = new Map<number, Stamp>()
   /** By slot: the conflicting keys that this member still has to send to the slot's owner. */
@@ -92,13 +99,19 @@ export class Conflicts {
     context.calls.handle(CallKind.ConflictingKeys, (_from, body, respond) => respond?.(this.#receive(body)))
   }
 
-  /** Whether conflicting keys of the slot, or of any slot, have yet to reach their owner. */
+  /**
+   * Whether this member still has to send conflicting keys to the owner of the slot. Without
+   * `slot`, the question is about all slots.
+   */
   isPending(slot?: number): boolean {
     if (slot === undefined) return this.#forks.size + this.#unsent.size > 0
     return this.#forks.has(slot) || this.#unsent.has(slot)
   }
 
-  /** Whether this member may still take the slot back, and must keep its copy. */
+  /**
+   * Whether this member was deposed but may still take the slot back, and must therefore keep its
+   * copy of the slot.
+   */
   isClaimed(slot: number): boolean {
     return this.#claims.size > 0 && sameTerm(this.#claims.get(slot)?.term ?? null, this.#context.table.term(slot))
   }
@@ -118,8 +131,9 @@ export class Conflicts {
   }
 
   /**
-   * Notes the writes of this member that the history of the slot's new `term` may lack. Called
-   * before this member gives up its role.
+   * Called when a slot gets a term that belongs to another history, before this member gives up its
+   * role. Records from which stamp on the new history may lack this member's writes, so that the
+   * keys of those writes are sent to the new owner.
    */
   onHistoryChanged(slot: number, before: Term, term: Term): void {
     const { partition, table } = this.#context
@@ -140,10 +154,11 @@ export class Conflicts {
   }
 
   /**
-   * Handles an invalidation rule that arrives after this primary has written entries above the
-   * rule's stamp. These entries may be derived from invalidated values, so they are evicted too.
-   * Protected entries are evicted only if `isRequest`, which means that the client still waits for
-   * the response.
+   * Handles an invalidation rule that arrives late, after this primary has already written entries
+   * that are newer than the rule. A client may have computed those entries from values that the
+   * rule invalidates, so they are evicted too. Entries that the eviction policy protects are
+   * evicted only if `isRequest` is true, which means that the client that sent the rule still waits
+   * for its response.
    */
   onLateRule(rule: InvalidationRule, isRequest: boolean): void {
     const { store, table } = this.#context
@@ -157,7 +172,8 @@ export class Conflicts {
     for (const slot of table.primarySet()) if (store.slotNewestMs(slot) > rule.ms) since.set(slot, rule)
     const written = this.log.keysSince(since, 'all')
     for (const slot of since.keys()) {
-      // If the term began after the rule, the write log lacks the writes of the earlier primary.
+      // If this member became primary after the rule's stamp, its write log lacks the writes of the
+      // earlier primary, so all keys of the slot are examined.
       const keys = table.knownTerm(slot).ms >= rule.ms ? 'all' : (written.get(slot) ?? [])
       if (keys === 'all') this.#evictAll(slot, selects)
       else for (const key of keys) this.#evictIf(Buffer.from(key, 'latin1'), slot, selects)
@@ -227,8 +243,9 @@ export class Conflicts {
   }
 
   /**
-   * Handles the owner's response: it has evicted the keys of the `applied` slots, and has not
-   * written to the `idle` ones. Returns whether any slot made progress.
+   * Handles the owner's response to a call with conflicting keys. The owner has evicted the keys of
+   * the `applied` slots. It has not written to the `idle` slots since the histories forked, so this
+   * member may take those back. Returns whether the response lists any slot.
    */
   #settle(parts: readonly Part[], applied: SlotSet, idle: SlotSet): boolean {
     const takenBack = new SlotSet()
@@ -243,7 +260,8 @@ export class Conflicts {
       if (isDone || takenBack.has(slot)) this.#unsent.delete(slot)
     }
     if (takenBack.size > 0) this.#parts.takeBack(takenBack)
-    // Taking a slot back begins a new history, but one that has all writes of this member.
+    // Taking a slot back begins a new history, which was recorded as a fork. That history has all
+    // writes of this member, so there are no conflicts to report.
     for (const slot of takenBack) this.#forks.delete(slot)
     return applied.size + idle.size > 0
   }
@@ -263,11 +281,13 @@ export class Conflicts {
         continue
       }
       applied.add(slot)
-      // The keys enter this member's write log, because its history may lose later too.
+      // The keys are also added to this member's write log. If this member is deposed later, it
+      // must report them to the next owner.
       if (keys !== 'all') for (const key of keys) this.#evictKey(key, slot)
       else {
         counts.wholeSlots++
-        // The caller did not list its keys, so the dropped writes of the whole slot count as one.
+        // The caller has not listed its keys, so the number of dropped writes is unknown. The
+        // metric counts one for the whole slot.
         if (!store.evictsAnyKey) this.droppedTotal++
         this.log.addSlot(slot, hybrid.last)
         this.#evictAll(slot, (entry) => store.isEvictable(entry))
@@ -288,7 +308,8 @@ export class Conflicts {
     const found = this.#found
     this.log.add(key, 0, key.length, slot, hybrid.last)
     if (databaseOf(key, 0) >= DATABASES) return
-    // The key's lease is evicted too: its holder may compute a value from before the lost write.
+    // A lease on the key is evicted too, because the client that holds the lease may be computing a
+    // value from data that is older than the lost write.
     const lease = store.mayHaveLeases(slot) ? leaseKey(key) : null
     if (lease !== null && store.peek(lease, 0, lease.length, found, slot)) this.#parts.evict(found.copy(false), slot)
     const isLive = store.peek(key, 0, key.length, found, slot) && found.isLive(hybrid.physicalMs())
@@ -312,7 +333,9 @@ export class Conflicts {
   }
 }
 
-/** Replaces the number of keys in a message to say that all keys of the slot conflict. */
+/**
+ * A special value for the number of keys in a message. It means that all keys of the slot conflict.
+ */
 const ALL_KEYS = 0xffff
 
 /**

@@ -3,8 +3,8 @@
  * no values. A deposed primary reports the keys of its acknowledged writes to the new owner
  * (`conflicts.ts`).
  *
- * The log is a queue of chunks. When the oldest one is removed, the log keeps only the time of its
- * last write to each slot.
+ * The log is a queue of chunks. When the oldest chunk is removed, its keys are forgotten. The log
+ * then remembers only the time of that chunk's last write to each slot.
  *
  *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
  */
@@ -25,7 +25,10 @@ interface Chunk {
   lastStampMs: number
 }
 
-/** The written keys of one slot as latin1 strings, or `all` if the log has forgotten some. */
+/**
+ * The keys that were written in one slot, as latin1 strings. `all` means that the log has forgotten
+ * some of them, so every key of the slot must count as written.
+ */
 export type WrittenKeys = Set<string> | 'all'
 
 export class WriteLog {
@@ -35,8 +38,8 @@ export class WriteLog {
   #spare: ByteWriter | null = null
   #isWithholding = false
   /**
-   * By slot, in stamp time: the last acknowledged write, and the last write whose key the log has
-   * forgotten.
+   * Two stamp times for each slot: the time of the last acknowledged write, and the time of the
+   * last write whose key is no longer in the log.
    */
   readonly #writtenStampMs = new Float64Array(SLOT_COUNT)
   readonly #unlistedStampMs = new Float64Array(SLOT_COUNT)
@@ -66,8 +69,8 @@ export class WriteLog {
   }
 
   /**
-   * Calls `write`, and logs its keys as unacknowledged. Calling the returned function marks them as
-   * acknowledged.
+   * Calls `write`, and logs the keys that it writes as not yet acknowledged to the client. Returns
+   * a function that marks these writes as acknowledged.
    */
   withhold(write: () => void): () => void {
     if (this.#isWithholding) {
@@ -153,8 +156,8 @@ export class WriteLog {
       const slot = reader.u16() % UNACKNOWLEDGED
       const ms = reader.u48()
       this.#unlistedStampMs[slot] = Math.max(this.#unlistedStampMs[slot] as number, ms)
-      // An unacknowledged write counts too, because it may be acknowledged after its record is
-      // gone.
+      // An unacknowledged write also advances the slot's time of the last acknowledged write. It
+      // may be acknowledged later, when the log no longer has a record to update.
       this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), ms)
       // Skip the counter of the stamp, then the key.
       reader.skip(2)

@@ -5,12 +5,13 @@
  * The primary of a key reports each change once, without the value: to its own listeners at once,
  * and to the members that observe it in a frame of their replication streams. A member with
  * listeners observes all others. Its acknowledgements say so, and a primary that has read such an
- * acknowledgement confirms in each message that the stream contains all changes. So nothing has to
- * be repeated when a member joins or a connection breaks.
+ * acknowledgement confirms in each message that the stream contains all changes. So no separate
+ * subscription has to be sent when a member joins or a connection breaks.
  *
  * Changes can be missed if a stream has lost messages, if the owner of a slot has changed, or if a
- * primary has not confirmed its changes of the last `GAP_MS`. Listeners then get `reset`, once in
- * `GAP_MS` for as long as changes may be missing, and once after that.
+ * primary has not confirmed its changes of the last `GAP_MS`. The listeners' `reset` is then called
+ * every `GAP_MS` for as long as changes may be missing, and once more when the reports are complete
+ * again.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Entry } from '../../model/entry.ts'
@@ -41,8 +42,8 @@ export interface ChangeStreamParts {
   readonly clock: Clock
   readonly table: Pick<SlotTable, 'owners' | 'ownerVersion'>
   /**
-   * Up to which time this member has received all changes of `owner`, in monotonic ms, or
-   * `-Infinity`.
+   * Returns the time up to which this member has received all key changes from the primary `owner`,
+   * in monotonic ms. Returns `-Infinity` if that primary does not report its changes.
    */
   readonly changesUntilMs: (owner: PeerIdentity) => number
   /**
@@ -61,12 +62,16 @@ export class ChangeStream {
   readonly #parts: ChangeStreamParts
   readonly #listeners = new Set<ChangeListener>()
   /**
-   * New listeners. They get changes once all primaries report to this member, or after `GAP_MS`.
+   * Listeners that were just added and get no changes yet. They become active when all primaries
+   * report their changes to this member, or after `GAP_MS` at the latest.
    */
   #waiting: Waiting[] = []
-  /** The streams to members that observe this one. */
+  /** The streams to the members that have asked for this member's key changes. */
   #observers: readonly ChangeObserver[] = []
-  /** Since when this member observes the others, in monotonic ms. `null` if it does not. */
+  /**
+   * Since when this member has been asking the other members for their key changes, in monotonic
+   * ms. `null` while it does not ask.
+   */
   #sinceMs: number | null = null
   #lastUsedMs = 0
   #isComplete = false
@@ -94,7 +99,8 @@ export class ChangeStream {
   observe(listener: ChangeListener, ready: () => void): () => void {
     const nowMs = this.#parts.clock.now()
     if (!this.observes) {
-      // Rounded down, because the primaries echo the times of acknowledgements in whole ms.
+      // The time is rounded down, because it is compared with times that the primaries echo back in
+      // whole milliseconds.
       this.#sinceMs = Math.floor(nowMs)
       this.#parts.acknowledge()
     }
@@ -122,8 +128,10 @@ export class ChangeStream {
   }
 
   /**
-   * Reports that an invalidation rule has hidden keys of this member. Every member reports the rule
-   * when it applies it, because a client may have read a key again before its primary had the rule.
+   * Tells observers and listeners that an invalidation rule has hidden keys of this member. Every
+   * member does so when it applies the rule. One report for the cluster would not be enough: a
+   * client could read a key again from a primary that does not have the rule yet, and keep the old
+   * value.
    */
   reportInvalidation(rule: InvalidationRule): void {
     if (rule.scope === 'database') this.reportReset()
@@ -167,7 +175,10 @@ export class ChangeStream {
     }
   }
 
-  /** Whether each member with slots has confirmed its changes of the last `GAP_MS`. */
+  /**
+   * Whether every other member that owns slots has recently confirmed that it reports all its key
+   * changes to this member. A confirmation is recent if it is at most `GAP_MS` old.
+   */
   #hasAllChanges(nowMs: number): boolean {
     const { self, table, changesUntilMs } = this.#parts
     const fromMs = Math.max(this.#sinceMs ?? 0, nowMs - GAP_MS)

@@ -1,4 +1,7 @@
-/** What the parts of replication share. `Replication` creates it from the options of `node.ts`. */
+/**
+ * The dependencies and the state that all parts of replication share. `Replication` creates this
+ * context from the options that `node.ts` passes.
+ */
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -12,13 +15,22 @@ import type { SlotTable } from './slot-table.ts'
 
 /** The state of the other members, as replication needs it. `ClusterMembers` implements this. */
 export interface Members {
-  /** Whether this process of a member has ended. False for an unknown process. */
+  /**
+   * Whether the process with this member name and generation has ended. False if the process is
+   * unknown.
+   */
   isGone(name: string, generation: number): boolean
-  /** Expected members whose state is unknown: not alive, not gone, and not known to be stopped. */
+  /**
+   * The names of the members that should exist but whose state is unknown: they are neither known
+   * to be alive, nor known to have ended or been stopped.
+   */
   unknown(): readonly string[]
   /** Members that may be running on the other side of a partition. */
   unreachable(): readonly string[]
-  /** Whether an expected member is not live, even if it is known to be stopped. */
+  /**
+   * Whether any member that should exist is not alive. A member that is known to be stopped also
+   * counts as absent.
+   */
   isAnyAbsent(): boolean
   /** Whether this member runs alone outside Kubernetes, and may still be told to join a cluster. */
   isStandalone(): boolean
@@ -49,8 +61,8 @@ export interface ReplicationOptions {
   /** The option `--partition`. With `refuse`, a primary needs a majority lease to write. */
   readonly partition: 'serve' | 'refuse'
   /**
-   * Whether a failover may start. False until this member has met another one, unless it is the
-   * only expected member.
+   * Whether this member may start a failover. False until it has met another member, unless no
+   * other member is expected.
    */
   readonly mayStartFailover: () => boolean
   /** How long a slot that never had an owner waits for expected members, in ms. */
@@ -61,7 +73,10 @@ export interface ReplicationOptions {
   readonly routesChanged: () => void
   /** Called when this replica removes an entry, or a tombstone, that its primary has removed. */
   readonly replicaDropped: (entry: Entry) => void
-  /** Called when the key of the entry is missing here because a deposed primary has written it. */
+  /**
+   * Called when a key is missing on this member because of a conflict: a deposed primary had
+   * written the key, so it was evicted.
+   */
   readonly conflicted: (entry: Entry) => void
   /** Called when this member's routing table has a new version, which gossip must announce. */
   readonly tablePublished: (version: number) => void

@@ -1,7 +1,7 @@
 /**
- * Discards: remove the entries of a slot, or those that a function selects. Each turn does a
- * limited amount of this work, because many slots may be due at once, and a database that is not
- * sharded can have millions of entries in one.
+ * A discard is the background removal of a slot's entries: all of them, or those that a function
+ * selects. Each turn of the event loop does a limited amount of this work. Many slots may have to
+ * be emptied at once, and the slot of an unsharded database can have millions of entries.
  *
  * Until a discard has finished, the copy still has obsolete entries. So it receives no snapshot,
  * equals no other copy, and is neither transferred nor taken over. A discard keeps the entries that
@@ -25,7 +25,7 @@ export interface Selection {
 }
 
 interface Discard {
-  /** The entries to remove. `null` removes the whole slot in one step. */
+  /** Selects the entries to remove. If `null`, all entries of the slot are removed in one step. */
   readonly selection: Selection | null
   /** Entries with a higher stamp were written after the discard began, and are kept. */
   readonly until: Stamp
@@ -35,10 +35,10 @@ interface Discard {
 const ALL: Selection = { selects: () => true }
 
 export class Discards {
-  /** The slots with a pending discard. Must not be modified. */
+  /** The slots whose entries are still being removed. Callers must not modify this set. */
   readonly slots = new SlotSet()
   readonly #store: SlotStore
-  /** The unfinished discards of each slot, oldest first. */
+  /** For each slot: the removals of entries that have not finished, oldest first. */
   readonly #pending = new Map<number, Discard[]>()
   #examinedInTurn = 0
   readonly #continueSoon: () => void
@@ -57,8 +57,9 @@ export class Discards {
    */
   begin(slot: number, selection: Selection | null = null): void {
     const entries = this.#store.slotEntries(slot)
-    // Logged even for an empty slot: the disk may still have expired entries, whose versions would
-    // hide the entries of the next copy.
+    // The removal is written to the log on disk even if the slot is empty in memory. The disk may
+    // still have expired entries, and after a restart their higher versions would hide the entries
+    // of the slot's next copy.
     if (selection === null) this.#store.log?.slotDropped(slot)
     if (entries === 0) return
     const { ms, counter } = this.#store.highestStamp
@@ -71,8 +72,8 @@ export class Discards {
   }
 
   /**
-   * Completes the discards of the slot now, unless it has too many entries for one turn. Returns
-   * whether the slot has no discard left.
+   * Finishes the pending removals of the slot's entries now, unless the slot has too many entries
+   * for one turn of the event loop. Returns true if no removal is pending afterwards.
    */
   finish(slot: number): boolean {
     while (this.slots.has(slot) && this.#store.slotEntries(slot) <= SLOT_ENTRIES_PER_TURN) this.#step(slot)

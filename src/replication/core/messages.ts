@@ -93,8 +93,9 @@ export interface SlotStatus {
   readonly term: Term | null
   readonly copy: Copy | null
   /**
-   * The latest stamp time at which the member knows that the slot was in use. This is the present
-   * if it knows a term, otherwise the last time recorded in its data directory, or 0.
+   * The latest stamp time at which the slot was in use, as far as the responding member knows. If
+   * that member knows a term for the slot, this is the current time. Otherwise it is the last time
+   * recorded in the member's data directory, or 0.
    */
   readonly seenStampMs: number
 }

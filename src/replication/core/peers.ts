@@ -8,7 +8,9 @@ export interface PeerIdentity {
   readonly generation: number
 }
 
-/** Whether both are the same process of the same member. */
+/**
+ * Whether `a` and `b` have the same member name and generation, and so identify the same process.
+ */
 export function sameProcess(a: PeerIdentity | null, b: PeerIdentity | null): boolean {
   return a?.name === b?.name && a?.generation === b?.generation
 }
@@ -16,8 +18,9 @@ export function sameProcess(a: PeerIdentity | null, b: PeerIdentity | null): boo
 export interface PeerLink {
   readonly peer: PeerIdentity
   /**
-   * Queues a message. If its buffer has `headroom` free bytes before it, the message is not copied,
-   * and must not change until the peer has acknowledged it.
+   * Queues a message for sending. `headroom` is the number of unused bytes before the message in
+   * its underlying buffer. If they suffice for the transport's header, the message is sent without
+   * a copy, and must not change until the peer has acknowledged it.
    */
   send(message: Buffer, headroom?: number): void
   /** Closes the connection. The `closed` event follows in a later turn of the event loop. */

@@ -71,8 +71,9 @@ export interface SlotStore {
 }
 
 /**
- * The digest of a slot's entries. `null` if the store has invalidated entries left to remove, and
- * the slot has too many entries to compute its digest without them in one turn.
+ * Returns the digest (checksum) of a slot's entries, or `null` if computing it would block the
+ * event loop for too long. That is the case for a slot with many entries while the store is still
+ * removing invalidated entries, because the whole slot must then be read to leave those out.
  */
 export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
   return store.hasHiddenEntries && store.slotEntries(slot) > SLOT_ENTRIES_PER_TURN ? null : store.slotDigest(slot)

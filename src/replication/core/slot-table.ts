@@ -30,7 +30,8 @@ export type Role = (typeof Role)[keyof typeof Role]
 
 /** The legal changes of role, by the method of `SlotTable` that makes them. */
 const ROLE_CHANGES = {
-  // A member takes a slot after a transfer to it, in a failover, or to revert its own transfer.
+  // This member becomes primary when a slot is transferred to it, in a failover, or when it reverts
+  // a failed transfer to another member.
   take: { from: [Role.None, Role.Migrating], to: Role.Primary },
   beginMigration: { from: [Role.Primary], to: Role.Migrating },
   endMigration: { from: [Role.Migrating], to: Role.None },
@@ -40,7 +41,7 @@ const ROLE_CHANGES = {
 export interface SlotTableEvents {
   /** The monotonic time in ms. */
   nowMs(): number
-  /** Whether this process of a member has ended. */
+  /** Whether the process with this member name and generation has ended. */
   isGone(name: string, generation: number): boolean
   /** Called when the primary of a slot changes, or the first term of a slot becomes known. */
   routesChanged(): void
@@ -76,7 +77,8 @@ const NO_SLOTS = new SlotSet()
 
 export class SlotTable {
   /**
-   * The slots that a transaction over several slots has locked. They are not transferred meanwhile.
+   * The slots that are locked by a transaction that spans several slots. A locked slot is not
+   * transferred to another member.
    */
   readonly lockedSlots = new SlotSet()
   /**
@@ -110,7 +112,7 @@ export class SlotTable {
   migrating = 0
   /** The slots that this member is primary of, or is transferring. Must not be modified. */
   readonly activeSlots = new SlotSet()
-  /** Increases with every change of the set of primary slots. */
+  /** A counter that increases whenever the set of slots that this member is primary of changes. */
   primaryVersion = 1
   #pending: PendingEvents | null = null
   readonly #failedOverMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
@@ -121,7 +123,10 @@ export class SlotTable {
     this.#events = events
   }
 
-  /** Runs `change`, and reports the changes of routes and of the routing table once at its end. */
+  /**
+   * Runs the function `change`. The events for changed routes and for a changed routing table are
+   * held back meanwhile, and each is emitted at most once afterwards.
+   */
   batch(change: () => void): void {
     const before = this.#pending
     this.#pending ??= { routes: false, publication: false, primaries: false }
@@ -139,17 +144,23 @@ export class SlotTable {
     return this.#terms[slot] ?? null
   }
 
-  /** Returns the end of the range of slots from `from` that have the same term, at most `to`. */
+  /**
+   * Returns the first slot after `from` whose term differs from that of `from`, or `to` if there is
+   * none before `to`.
+   */
   readonly termRangeEnd: RangeEnd = (from, to) => sameUntil(this.#terms, from, to)
 
-  /** Returns the end of the range of slots from `from` that have the same role, at most `to`. */
+  /**
+   * Returns the first slot after `from` in which this member has another role than in `from`, or
+   * `to` if there is none before `to`.
+   */
   roleRangeEnd(from: number, to: number): number {
     return sameNumberUntil(this.#roles, from, to)
   }
 
   /**
-   * Returns the end of the range of slots from `from` that have the same `hasCopy` and `copyTerm`,
-   * at most `to`.
+   * Returns the first slot after `from` that differs from it in `hasCopy` or `copyTerm`, or `to` if
+   * there is none before `to`.
    */
   copyRangeEnd(from: number, to: number): number {
     return sameUntil(this.#copyTerms, from, sameNumberUntil(this.#hasCopy, from, to))
@@ -165,7 +176,10 @@ export class SlotTable {
     return this.#owners
   }
 
-  /** The slots of this process of a member, as far as known. Must not be modified. */
+  /**
+   * The slots that the process with this member name and generation owns, as far as this member
+   * knows. Callers must not modify the set.
+   */
   ownedBy(name: string, generation: number): SlotSet {
     return this.#owners.find((owner) => owner.name === name && owner.generation === generation)?.slots ?? NO_SLOTS
   }
@@ -179,8 +193,8 @@ export class SlotTable {
   }
 
   /**
-   * Whether this member is primary of the slot, or may become it again because its transfer is not
-   * confirmed yet.
+   * Whether this member is primary of the slot, or has transferred the slot and will become its
+   * primary again if the new owner does not confirm the transfer.
    */
   holds(slot: number): boolean {
     return this.#roles[slot] === Role.Primary || this.#roles[slot] === Role.Migrating
@@ -196,8 +210,8 @@ export class SlotTable {
   }
 
   /**
-   * When the slot last got a term of another history, in monotonic ms, or `-Infinity`. Writes
-   * before that time may be lost.
+   * When the slot last had a failover, which gave it a term of another history, in monotonic ms.
+   * `-Infinity` if it had none. Writes before that time may be lost.
    */
   failedOverMs(slot: number): number {
     return this.#failedOverMs[slot] as number
@@ -259,11 +273,12 @@ export class SlotTable {
   /**
    * Learns that a member owns the slot under `term`. Returns true if `term` replaces the known one.
    *
-   * Of two terms of one process, the later one wins, because the process has given up the earlier
-   * one. Otherwise the higher term wins, with an exception if only one of the two owners is gone. A
-   * later term of the live owner then wins even with a lower rank, so that the slot can be taken
-   * over. The term of the gone owner counts only if it is both higher and later, and this member is
-   * primary: it is then deposed, because other members have writes that it lacks.
+   * If both terms belong to the same process, the later term wins, because the process has given up
+   * the earlier one. Otherwise the higher term wins. There are two exceptions if exactly one of the
+   * two owners is gone. First, a later term of the live owner wins even with a lower rank, so that
+   * the slot can be taken over. Second, a term of the gone owner replaces the known term only if it
+   * is both higher and later, and this member is the primary. This member is then deposed, because
+   * other members have writes that it lacks.
    */
   adopt(slot: number, term: Term): boolean {
     const known = this.term(slot)
@@ -298,7 +313,10 @@ export class SlotTable {
     this.#publicationChanged(false)
   }
 
-  /** This member becomes primary under its own `term`, which must be the highest known. */
+  /**
+   * Makes this member primary of the slot. `term` must be a term of this member, and the highest
+   * one known for the slot.
+   */
   take(slot: number, term: Term): void {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
@@ -309,8 +327,8 @@ export class SlotTable {
   }
 
   /**
-   * Begins to transfer the slot to the owner of `term`. This member stops executing its requests,
-   * and its copy stays in sync.
+   * Begins to transfer the slot to the member that `term` names. This member stops executing
+   * requests for the slot, and its own copy still counts as in sync.
    */
   beginMigration(slot: number, term: Term): void {
     this.#setTerm(slot, term)

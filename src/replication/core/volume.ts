@@ -3,8 +3,8 @@
  * After a restart, the copies take part in a failover like any others (`ownership/failover.ts`).
  *
  * A change of a copy is written to the log in the same batch as its entries. Positions are recorded
- * every few seconds and at a stop. In between, the newest entry of a stream shows how far its
- * copies have got.
+ * every few seconds and at a stop. After a crash, the position of a copy is derived from the newest
+ * entry that its replication stream had delivered.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -17,7 +17,10 @@ import { addToGroup } from './slot-table.ts'
 export class Volume {
   readonly #context: Context
   readonly #streams: SlotStreams
-  /** The latest `seenStampMs` that the previous process has recorded on disk. */
+  /**
+   * The latest stamp time at which the previous process of this member saw its slots in use, as
+   * recorded on disk.
+   */
   #restoredSeenStampMs = 0
   #recordedMs = 0
 
@@ -50,8 +53,9 @@ export class Volume {
     for (const slot of byCopy.get(null) ?? []) if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
     for (const [copy, slots] of byCopy) {
       if (copy === null) continue
-      // One stream has updated all these slots, and the log keeps its order. So the newest entry in
-      // any of them gives the position of all.
+      // All these slots were updated by the same replication stream, and the log on disk keeps the
+      // order of that stream. So the newest entry in any of the slots shows how far all of them had
+      // got.
       const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
       const position = newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }
       hybrid.observe(position)
@@ -75,8 +79,9 @@ export class Volume {
   }
 
   /**
-   * Records the copies at a planned stop. If other members keep running, the slots are recorded as
-   * in use beyond the stop, so that these copies do not count as current after a restart.
+   * Records the state of the copies on disk at a planned stop. If other members keep running, they
+   * will accept writes that these copies lack. The slots are then recorded as in use until some
+   * time after the stop, so that the copies count as outdated after a restart.
    */
   onLeft(): void {
     const { hybrid, self, view } = this.#context

@@ -1,11 +1,11 @@
 /**
- * Evictions: how a primary makes room in the copies of its slots.
+ * Evictions: how a primary frees memory in the copies of its slots.
  *
  * Only the primary removes entries, and each removal travels in the stream, so all copies stay
  * equal. There are two occasions, like background and direct reclaim in Linux:
  *
  * - A member that is nearly full requests an eviction (`memory-pressure.ts`).
- * - A write would not fit into a replica, because writes come faster than its requests for
+ * - A write would not fit into a replica, because writes arrive faster than the replica can request
  *   evictions. The primary first evicts as much as the write adds, from the slots of that replica.
  *
  * A write is refused only if it would not fit into a copy even with everything evictable evicted.
@@ -18,7 +18,10 @@ import { bytesOf } from '../core/slot-store.ts'
 import { DELETED_ENTRIES_PER_TURN, MAX_REQUESTED_SHARE } from '../options.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 
-/** An upper bound for how much more memory than `Entry.bytes` a small entry needs. */
+/**
+ * An upper bound for the store's overhead per small entry: the bytes that the entry occupies in
+ * addition to `Entry.bytes`.
+ */
 const MAX_OVERHEAD_BYTES = 256
 
 interface Request {
@@ -41,8 +44,8 @@ export class Evictions {
   }
 
   /**
-   * Makes room in the replicas for a write. Returns false, without evicting, if some copy cannot
-   * hold it.
+   * Evicts entries until a write fits into the memory of every replica. Returns false, without
+   * evicting, if some copy could not hold the write even after all possible evictions.
    */
   admit(entry: Entry, slot: number, replicas: readonly ReplicationSender[]): boolean {
     const { hybrid, store } = this.#context
@@ -52,16 +55,16 @@ export class Evictions {
       leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
     const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
-    // A write that does not enlarge its entry is always admitted. The store has a reserve for
-    // adding an expiry.
+    // A write that does not make its entry larger is always admitted. It may add an expiry time,
+    // but the store has memory in reserve for that.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
     if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
     for (const replica of replicas) {
       for (let left = bytes; left > 0 && replica.freeBytes < bytes; ) {
         const evictedBytes = store.evict(replica.slots, hybrid.physicalMs(), entry)
-        // This member has nothing left to evict, so the replica's other primaries must make the
-        // room.
+        // This member has nothing left to evict in the replica's slots. The other primaries that
+        // stream to the replica must free the memory.
         if (evictedBytes === 0) break
         left -= evictedBytes
       }
@@ -70,16 +73,18 @@ export class Evictions {
   }
 
   /**
-   * Makes room in the replicas before a write of `bytes`, so that `admit` need not evict it all in
-   * one turn. Evicts at most `steps` entries, and returns false if more must be evicted.
+   * Frees memory in the replicas ahead of a large write of `bytes`, so that `admit` does not have
+   * to do all evictions in one turn of the event loop. Evicts at most `steps` entries, and returns
+   * false if more must be evicted.
    */
   prepare(bytes: number, replicas: readonly ReplicationSender[], steps: number): boolean {
     const { hybrid, store } = this.#context
     if (bytes > this.roomBytes(replicas)) return true
     let left = steps
     for (const replica of replicas) {
-      // Negative free memory is a deficit. If it exceeds this write, the replica asks all its
-      // primaries to evict, so this member does not cover it alone.
+      // A replica that is over its limit has negative free memory. If it is over by more than the
+      // size of this write, nothing is evicted here, because the replica asks all its primaries to
+      // share those evictions.
       while (Math.abs(replica.freeBytes) < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
         if (--left === 0) return false
     }
@@ -87,8 +92,8 @@ export class Evictions {
   }
 
   /**
-   * The smallest `Store.roomBytes` among this member and the replicas: how much each could still
-   * store after evicting all it may. Infinite without replicas.
+   * How many more bytes the fullest copy could store if all its evictable entries were evicted.
+   * This member and the replicas are considered. Returns `Infinity` if there are no replicas.
    */
   roomBytes(replicas: readonly ReplicationSender[]): number {
     if (replicas.length === 0) return Number.POSITIVE_INFINITY
@@ -108,8 +113,8 @@ export class Evictions {
   }
 
   /**
-   * Evicts about `bytes` from the slots over the next turns, then calls `done`. Replaces an earlier
-   * request for the same set.
+   * Evicts about `bytes` from the slots, spread over the next turns of the event loop, then calls
+   * `done`. Replaces an earlier request for the same `SlotSet` object.
    */
   request(slots: SlotSet, bytes: number, done: () => void = () => {}): void {
     const heldBytes = bytesOf(this.#context.store, slots)

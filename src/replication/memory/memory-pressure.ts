@@ -1,18 +1,19 @@
 /**
- * Memory pressure: keeps a member within its limit, although only the primaries may evict from its
- * copies.
+ * Memory pressure: keeps a member within its memory limit. The member cannot simply evict from the
+ * copies that it keeps as a replica, because only the primary of a slot may evict.
  *
- * A member keeps a headroom free for writes that are on their way. When writes have used a part of
- * it, the member samples victims among all its entries, and asks their primaries to evict. So the
- * primaries with the coldest entries free the most memory. Snapshots may fill the headroom without
- * an eviction: a restarted member must hold the same entries as before.
+ * A member keeps some memory free for writes that are on their way, called the headroom. When
+ * writes have used a part of it, the member samples victims among all its entries, and asks their
+ * primaries to evict. So the primaries with the coldest entries free the most memory. Snapshots may
+ * fill the headroom without an eviction: a restarted member must hold the same entries as before.
  *
  * If nothing can be evicted, the member gives up whole copies:
  *
  * - Stand-in copies, which only replace those of an absent member, are emptied when writes need
  *   their memory. They keep receiving new writes, so `ack=replica` still works. The writes that
  *   they have acknowledged are removed last.
- * - Any other copy is given up if it does not fit even with some memory above the limit.
+ * - Any other copy is given up if it does not fit although the member may exceed its limit a
+ *   little.
  */
 import { coalesced } from '../../lib/clock.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
@@ -33,7 +34,8 @@ export class MemoryPressure {
   readonly #streams: SlotStreams
   readonly #evictions: Pick<Evictions, 'request'>
   /**
-   * The slots in which an eviction by their primary, which may be this member, frees memory here.
+   * The slots whose primary can free memory on this member by evicting entries. They include the
+   * slots that this member itself is primary of.
    */
   readonly #evictable = new SlotSet()
   /**
@@ -41,15 +43,19 @@ export class MemoryPressure {
    * memory.
    */
   #yielding = new SlotSet()
-  /** The stand-in copies that have received at least a part of a snapshot. */
+  /**
+   * The stand-in copies (kept only in place of an absent member) that have received at least a part
+   * of a snapshot.
+   */
   readonly #filled = new SlotSet()
   /**
-   * The memory of copies that are about to be deleted or replaced. It counts as free, because no
-   * eviction would release it.
+   * The bytes in copies that are about to be deleted or replaced. They count as free memory, so
+   * that no live entries are evicted to make up for them.
    */
   #obsoleteBytes = 0
   /**
-   * Whether writes have used part of the memory headroom, and evictions have not yet restored it.
+   * Whether writes have used up part of the memory that this member keeps free (the headroom), and
+   * evictions have not yet freed it again.
    */
   #isRestoring = false
   #measuredMs = Number.NEGATIVE_INFINITY
@@ -69,8 +75,8 @@ export class MemoryPressure {
    */
   get report(): MemoryReport {
     const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
-    // A snapshot waits for evictions. It may exceed the memory limit only by the part for which
-    // evictions cannot make room.
+    // The memory that evictions could still free. A snapshot must wait for these evictions, and may
+    // exceed the memory limit only as far as they do not suffice.
     const evictableBytes = roomBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
@@ -82,8 +88,8 @@ export class MemoryPressure {
   }
 
   /**
-   * Starts evictions if a write has used the memory headroom. Called after each write of a client,
-   * on the primary and on replicas. O(1).
+   * Starts evictions if less memory is free than this member keeps in reserve (the headroom).
+   * Called after each write of a client, on the primary and on replicas. O(1).
    */
   onWrite(): void {
     const { store } = this.#context
@@ -97,12 +103,16 @@ export class MemoryPressure {
     if (this.#context.store.freeBytes <= 0) this.#roundLater()
   }
 
-  /** Whether there is memory for more of a snapshot. If not, the snapshot ends. */
+  /**
+   * Whether this member has memory for the next part of the slot's snapshot. If not, the rest of
+   * the snapshot is declined.
+   */
   admitsSnapshot(slot: number): boolean {
     const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
     if (this.#isStandIn(slot)) {
-      // A stand-in copy is filled only while the headroom stays free. Otherwise the next write
-      // would empty it again.
+      // A copy that only stands in for an absent member accepts a snapshot only while the memory
+      // reserve (the headroom) stays free. Otherwise the next write would need that memory, and the
+      // copy would be emptied again.
       if (roomBytes - yieldingBytes >= headroomBytes) {
         this.#filled.add(slot)
         return true
@@ -183,7 +193,10 @@ export class MemoryPressure {
     return requests.size > 0 || store.hasHiddenEntries
   }
 
-  /** Empties some stand-in copies if writes need their memory. Returns whether they needed it. */
+  /**
+   * If writes need the memory of stand-in copies (kept only in place of an absent member), empties
+   * some of these copies and returns true. Otherwise returns false.
+   */
   #yield(): boolean {
     const { discards, store, table } = this.#context
     const isShort = (): boolean => store.roomBytes < store.yieldingBytes
@@ -201,11 +214,15 @@ export class MemoryPressure {
     return true
   }
 
-  /** Whether this member has the copy only because another one is absent or silent. */
+  /**
+   * Whether this member has a copy of the slot only because another member is absent or does not
+   * respond.
+   */
   #isStandIn(slot: number): boolean {
     const { self, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // A copy whose primary is gone or leaving may have to take over, so it is no mere stand-in.
+    // If the slot's primary is gone or leaving, this copy may be needed to take the slot over. So
+    // it is not treated as a stand-in copy, which could be emptied.
     if (primary === undefined || !view().isAvailable(primary)) return false
     return !view().isAssignedIfAllReturn(slot, self().name)
   }
@@ -222,7 +239,7 @@ export class MemoryPressure {
     this.#evictable.clear()
     const endOf: RangeEnd = (from, to) =>
       discards.slots.sameUntil(from, streams.rangeEnd(from, view().fullRing.rangeEnd(from, to)))
-    // A store that is less than half full skips the classification.
+    // If the store is less than half full, memory is not short, so no slots are classified.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRange(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)

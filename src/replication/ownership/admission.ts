@@ -36,7 +36,10 @@ export class Admission {
     return this.#serves(slot) && !this.#table.lockedSlots.has(slot)
   }
 
-  /** Whether this member may write to the slot now. A lock on the slot does not matter. */
+  /**
+   * Whether this member may write to the slot now. Unlike `executes`, this ignores whether a
+   * transaction has locked the slot.
+   */
   acceptsWrites(slot: number): boolean {
     return this.#serves(slot) && !this.#lease.refusesWrites
   }

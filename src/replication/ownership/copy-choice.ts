@@ -2,12 +2,12 @@
  * Copy choice: which copy of a slot takes over. Copies are never combined, so one of them becomes
  * the state of the slot, and all others are replaced. All functions are pure.
  *
- * 1. The latest history leads, unless a copy with a term of a higher rank shows that its own
- *    history continued in parallel, as that of the majority does during a partition.
- * 2. The copies of that history are current if they are about as far as the furthest one. A
- *    complete copy comes first, then the further one.
- * 3. If entries may be evicted, no other copy is used: it may have old values. Otherwise an
- *    outdated complete copy comes before a partial one.
+ * 1. The latest history is preferred. An earlier history is preferred instead if it has a term of a
+ *    higher rank and continued in parallel, like the majority's history during a partition.
+ * 2. The copies of that history are current if they lag only a little behind the most advanced
+ *    copy. Among these, complete copies come first, then those with a later position.
+ * 3. If entries may be evicted, only current copies are used, because the others may have old
+ *    values. Otherwise an outdated complete copy comes before a partial one.
  */
 import { compareStamps } from '../../model/version.ts'
 import { compareAges, compareRanks, sameHistory, type Term } from '../../placement/index.ts'
@@ -23,7 +23,10 @@ export interface Offer {
 export interface Choice {
   /** The copies that may take over, best first. */
   readonly offers: readonly Offer[]
-  /** Whether the chosen copies belong to the leading history, and lack at most its last moments. */
+  /**
+   * Whether the chosen copies are up to date: they belong to the preferred history of the slot, and
+   * lack at most its last few writes.
+   */
   readonly isCurrent: boolean
 }
 
@@ -44,11 +47,16 @@ export function chooseCopies(
   return { offers: currentOf(complete, null, precedes), isCurrent: false }
 }
 
-/** Whether the copy has writes that the history of `term` lacks, and its own term ranks higher. */
+/**
+ * Whether the copy should replace the history of `term`. That is so if the copy's own term has a
+ * higher rank, and the copy has writes that this history lacks.
+ */
 export function outranks(copy: Copy, term: Term): boolean {
   if (compareRanks(copy.term, term) <= 0 || sameHistory(copy.term, term)) return false
-  // The base of a provisional history is its last complete copy. A copy with a provisional term
-  // cannot replace that one, so it is compared with the fork instead.
+  // The copy has additional writes if its position is clearly after the point where the history of
+  // `term` began. For a provisional history, that point is the position of the last complete copy
+  // (`baseStampMs`). A copy whose own term is provisional is no substitute for that complete copy,
+  // so it is compared with the time of the fork.
   const { baseStampMs, fork } = term.history
   return copy.position.ms > (copy.term.isProvisional ? fork.ms : baseStampMs) + CURRENT_MS
 }

@@ -1,8 +1,9 @@
 /**
  * Electorate: decides which confirmations make a quorum for the majority lease.
  *
- * A quorum is more than half of all voters, or all voters that may be running. The second kind lets
- * one member write while it is scaled to three, or while the other one of two is restarted.
+ * A quorum is more than half of all voters, or all voters that may be running. The second rule lets
+ * a single member keep writing while the cluster is scaled up to three, or while the other member
+ * of a pair restarts.
  *
  * Two quorums must have a member in common, also while members hear of a change at different times:
  *
@@ -12,7 +13,8 @@
  *   majority only after most earlier voters have listed it, and their older leases have ended.
  * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
  * - A process that has just started counts as new, because it does not know what the last process
- *   with its name has promised. A quorum of all running voters includes whoever holds such a lease.
+ *   with its name has promised. A quorum of all running voters is still safe, because it includes
+ *   the primary that received the promise.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { ListedVoters } from '../core/context.ts'
@@ -43,9 +45,9 @@ export interface Vote {
 
 export class Electorate {
   /**
-   * By voter, in monotonic ms: from when its confirmations count, and when it is forgotten.
-   * `countsFromMs` is infinite until most voters list it, and `endsMs` is infinite while this
-   * member does.
+   * Two times for each voter, in monotonic ms. From `countsFromMs` on, its confirmations count
+   * towards a majority. That time is infinite until most other voters know the voter. At `endsMs`
+   * the voter is forgotten. That time is infinite while the voter is on this member's own list.
    */
   readonly #known = new Map<string, { countsFromMs: number; endsMs: number }>()
   readonly #name: string
@@ -58,8 +60,9 @@ export class Electorate {
   }
 
   /**
-   * Returns the voters as this member knows them now. `votes` are the confirmations that it holds.
-   * They are `null` if it collects none, and therefore cannot tell which voters are new to others.
+   * Updates and returns the voters as this member knows them. `votes` are the confirmations that
+   * this member has received, each with its sender's list of voters. `votes` is `null` if this
+   * member asks for no confirmations. It then cannot tell which voters are new to the others.
    */
   update({ mayRun, isLoaded }: ListedVoters, votes: readonly Vote[] | null, nowMs: number): Voters {
     const known = this.#known
@@ -101,8 +104,8 @@ export function allVoters(lists: readonly Voters[]): Voters {
 }
 
 /**
- * Until when the votes, each from a different member, form a quorum, in monotonic ms. `-Infinity`
- * if they form none.
+ * Returns the time until which the votes form a quorum, in monotonic ms, or `-Infinity` if they
+ * form none. Each vote must come from a different member.
  */
 export function quorumUntilMs({ byName, isLoaded }: Voters, votes: readonly Vote[]): number {
   if (!isLoaded) return Number.NEGATIVE_INFINITY

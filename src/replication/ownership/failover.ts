@@ -13,11 +13,11 @@
  * to run. After `startWaitMs` the candidate continues without them, under a minority term.
  *
  * A copy that was restored from disk is used only if all expected members have responded, or if a
- * majority has and the copy was kept up to date for as long as any of them ran.
+ * majority has responded and the copy was kept up to date for as long as any of those members ran.
  *
  * If entries may not be evicted and an absent member may have a better copy, the term is
- * provisional. A member that returns with a copy that outranks it takes the slot from its live
- * owner. With `partition=refuse`, the slot waits for that member instead.
+ * provisional. If that member returns with a copy that outranks the provisional term, it takes the
+ * slot from the live owner. With `partition=refuse`, the slot waits for that member instead.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -74,7 +74,7 @@ interface Round {
   silent: boolean
 }
 
-/** The facts about the cluster that apply to all slots of a failover round. */
+/** The facts about the cluster that are the same for all slots in one round of a failover. */
 interface Circumstances {
   readonly quorum: 'most' | 'half' | 'few'
   /** Whether an expected member may be running, but has not responded. */
@@ -83,11 +83,11 @@ interface Circumstances {
   readonly isAnyAbsent: boolean
   /** Whether a member that has not responded may have copies, in its memory or on disk. */
   readonly mayReturn: boolean
-  /** Whether this member expects no other one, and has never stored an entry. */
+  /** Whether this member runs alone, expects no other members, and has never stored an entry. */
   readonly isUnused: boolean
 }
 
-/** How this member takes a slot over. */
+/** The decision to take over one slot: with which copy, and under which kind of term. */
 interface Takeover {
   /** The highest known term of the slot, which the takeover replaces. */
   readonly known: Term | null
@@ -96,7 +96,8 @@ interface Takeover {
   readonly hasQuorum: boolean
   readonly isProvisional: boolean
   /**
-   * Whether the copy lacks later writes. Its evictable entries are then discarded before it serves.
+   * Whether the copy lacks later writes to the slot. If so, its evictable entries are removed
+   * before the slot is served, because their values may be old.
    */
   readonly isOutdated: boolean
   /** Whether entries that the slot once had may be missing. */
@@ -115,15 +116,21 @@ export class Failover {
   /** By slot: since when it has had no owner, in monotonic ms. -1 while it has one. */
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /**
-   * The slots without an active owner, and those whose owner's term is outranked by this member's
-   * copy.
+   * The slots that no live member serves. Also includes the slots whose owner must be replaced,
+   * because this member's copy outranks the owner's term.
    */
   #withoutOwner = new SlotSet()
   /** The slots that have never had an owner, as far as this member knows. */
   #withoutTerm = new SlotSet()
-  /** The slots of `#withoutOwner` that need a failover now. */
+  /**
+   * The slots without an owner that need a failover now. This excludes slots whose failed transfer
+   * to this member may still be reverted by the old owner.
+   */
   #unownedSlots = new SlotSet()
-  /** The slots that an operator has told to stop waiting for absent members. */
+  /**
+   * The slots for which an operator has forced the failover, so that it no longer waits for absent
+   * members.
+   */
   #forced = new SlotSet()
   #round: Round | null = null
   /** Since when this member has seen less than half of the members, in monotonic ms. */
@@ -134,15 +141,16 @@ export class Failover {
   #attempt = 0
   #notBeforeMs = 0
   /**
-   * Since when every round has left slots to better candidates, in monotonic ms. `null` if the last
-   * round left none.
+   * Since when this member has been waiting for better candidates to take over some slots, in
+   * monotonic ms. `null` if the last failover round left no slot to another candidate.
    */
   #yieldingSinceMs: number | null = null
   #dirty = true
   failedOverTotal = 0
   /**
-   * True while this member has started alone and empty, and has met no other one. It holds minority
-   * terms, so if it joins a cluster before its first write, the terms of that cluster win.
+   * True while this member has started alone with an empty store, and has met no other member. It
+   * then owns its slots under minority terms, which have a low rank. So if it joins a cluster
+   * before its first write, that cluster's owners keep their slots.
    */
   isUnused = false
   /** Number of slots that waited for an absent member with a better copy in the last round. */
@@ -156,8 +164,9 @@ export class Failover {
     context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
       const reader = new ByteReader(body)
       const [slots, orphaned] = [SlotSet.decode(reader), SlotSet.decode(reader)]
-      // As in Raft, a member that votes stops acknowledging the old primary's writes, because the
-      // candidate would lack them.
+      // The caller wants to take over these slots, and judges the copies by this response. As a
+      // voter does in Raft, this member stops acknowledging the old primary's writes, because the
+      // new primary could lack them.
       for (const slot of orphaned) streams.of(slot)?.holdAcknowledgements()
       respond?.(
         encodeSlotStatus(slots, (slot) => ({
@@ -178,20 +187,26 @@ export class Failover {
     return this.#unownedSlots.size
   }
 
-  /** Whether this member has a complete copy that outranks the term of the slot. */
+  /**
+   * Whether this member's copy of the slot is complete and should replace the current owner's data,
+   * because it outranks the owner's term.
+   */
   hasBetterCopy(slot: number): boolean {
     const { table } = this.#context
     const term = table.term(slot)
     if (term === null || (term.hasQuorum && !term.isProvisional && !table.restored.has(slot))) return false
     const copy = this.#parts.streams.copyOf(slot)
     if (copy?.isComplete !== true) return false
-    // A copy from disk can have a later term that has deposed the owner without the owner's
-    // knowledge.
+    // A copy that was restored from disk can have a later and higher term than the current owner.
+    // The owner was then deposed, but has never learned of it.
     const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
     return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
   }
 
-  /** Lets the slots without an owner stop waiting for absent members. Returns their number. */
+  /**
+   * Forces the failover of all slots without an owner, so that it no longer waits for absent
+   * members. Returns the number of these slots.
+   */
   force(): number {
     this.#forced = this.#unownedSlots.copy()
     return this.#forced.size
@@ -215,8 +230,9 @@ export class Failover {
   }
 
   /**
-   * Asks all live members about `slots`. Calls `done` with their responses and the number of
-   * missing responses when all have responded or failed, or after `timeoutMs`.
+   * Asks all live members for their terms and copies of `slots`. When every call has returned,
+   * failed or timed out after `timeoutMs`, `done` gets the responses and the number of members that
+   * did not respond.
    */
   query(slots: SlotSet, timeoutMs: number, done: (responses: readonly SlotStatuses[], missing: number) => void): void {
     const { self, view } = this.#context
@@ -232,7 +248,10 @@ export class Failover {
     }
   }
 
-  /** Makes this deposed primary the owner again, under a term above that of its successor. */
+  /**
+   * Makes this member primary again of slots from which it was deposed. Its new term is higher than
+   * the term of the member that replaced it.
+   */
   takeBack(slots: SlotSet): void {
     const { hybrid, logger, self, table } = this.#context
     for (const [known, some] of table.byTerm(slots)) {
@@ -240,8 +259,8 @@ export class Failover {
       for (const slot of some) addToGroup(byOwn, table.copyTerm(slot) as Term, slot)
       for (const [own, taken] of byOwn) {
         const stamp = hybrid.nextAbove(known)
-        // The new history keeps the old fork stamp, so that the member that loses the slot can find
-        // its writes that this copy lacks.
+        // The new history keeps the fork stamp of this member's old history. The member that now
+        // loses the slot uses that stamp to find the writes that only it has.
         const history = { ...own.history, ...stamp, founder: self().name }
         this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
       }
@@ -283,8 +302,8 @@ export class Failover {
       if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
     }
     for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
-    // When a slot's first term becomes known, its wait starts over, because that owner may be back
-    // in a moment.
+    // When a slot's first term becomes known, the timer for its failover restarts, because the
+    // owner that the term names may be back in a moment.
     for (const slot of this.#withoutTerm.removeAll(table.unowned)) this.#unownedSinceMs[slot] = -1
     this.#withoutTerm = table.unowned.copy()
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
@@ -295,7 +314,8 @@ export class Failover {
 
   #ask(nowMs: number): void {
     assert(this.#round === null, 'a round of failover began during another one')
-    // Build the ring now, to keep `#decide` short.
+    // Compute the hash ring now, while the responses are awaited, so that `#decide` blocks the
+    // event loop for less time.
     this.#context.view().ring.prepare()
     this.#round = {
       slots: this.#unownedSlots,
@@ -340,7 +360,8 @@ export class Failover {
     }
     this.#round = null
     this.#notBeforeMs = nowMs + YIELD_TO_BETTER_COPY_MS
-    // Check again, because connections may have broken during the round.
+    // Check again that a failover is allowed, because connections may have broken while the
+    // responses were awaited.
     if (this.#context.mayStartFailover()) this.#decide(round, nowMs)
   }
 
@@ -392,8 +413,8 @@ export class Failover {
       const known = table.knownTerm(slot)
       if (term.name === name && compareTerms(known, term) > 0) addToGroup(replaced, known, slot)
     }
-    // The responding member still considers itself the owner. Tell it the higher term, because the
-    // member that deposed it is gone.
+    // The responding member still considers itself the owner of these slots. Tell it the higher
+    // term, because the member that deposed it is gone and cannot do so.
     if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
   }
 
@@ -429,8 +450,8 @@ export class Failover {
     if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenStampMs > 0))) return 'absent'
 
     const rank = offers.findIndex((offer) => offer.name === name)
-    // This member never yields a slot that was transferred to it: the others consider it the owner,
-    // so none of them would take over.
+    // This member may leave the slot to a better candidate, unless the slot was transferred to this
+    // member. The others then consider this member the owner, so none of them would take over.
     if (!sameProcess(known, self())) {
       if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
       const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
@@ -457,8 +478,9 @@ export class Failover {
   }
 
   /**
-   * Whether more than `timeouts` candidates come before this member, which has no usable copy. Each
-   * timeout that has passed skips one candidate.
+   * Whether this member, which has no usable copy of the slot, must still wait for candidates that
+   * come before it. `timeouts` is the number of candidate timeouts that have passed, and each of
+   * them skips one candidate.
    */
   #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], timeouts: number): boolean {
     const { self, view } = this.#context
@@ -475,8 +497,9 @@ export class Failover {
   }
 
   /**
-   * Takes the slots over, at most `MAX_TAKEN_SLOTS` in each turn. Slots with equal takeovers share
-   * a term, which `terms` remembers for the later turns.
+   * Makes this member primary of the slots, at most `MAX_TAKEN_SLOTS` in each turn of the event
+   * loop. Slots that are taken over in the same way share one new term. `terms` keeps the terms
+   * created so far for the later turns.
    */
   #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
     const { clock, discards, hybrid, store, table, view } = this.#context
@@ -487,8 +510,9 @@ export class Failover {
       const { known, copy, isLost } = takeover
       if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) takeovers.delete(slot)
       else if (count < MAX_TAKEN_SLOTS) {
-        // Entries from damaged files belong to no usable copy. Only the sole member of a cluster
-        // keeps them.
+        // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
+        // exception, the only member of a cluster keeps the entries that it could load from damaged
+        // files.
         const keeps = copy !== null || (view().size === 1 && !this.#context.members.isAnyAbsent() && known === null)
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
         if (takeover.isOutdated) {
@@ -542,14 +566,16 @@ export class Failover {
     const { replicas, streams } = this.#parts
     table.batch(() => {
       for (const slot of slots) {
-        // A slot that was migrating still has replicas under its old term. They follow the new one.
+        // A slot that this member was transferring still has replicas under the old term. They are
+        // released, so that they can follow the new term.
         replicas.release(slot)
         streams.end(slot)
         table.take(slot, term)
       }
     })
     this.failedOverTotal += slots.size
-    // The streams begin now, because the waiting requests are executed at the end of this turn.
+    // The streams to the replicas must begin now, because the waiting requests are executed at the
+    // end of this turn, and their writes must be replicated.
     replicas.ownershipTaken(term, slots)
   }
 }

@@ -4,12 +4,13 @@
  *
  * A process that was paused, or that no member has acknowledged for a while, does not know whether
  * its slots were taken over. It asks the others for their terms, and continues when all have
- * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
- * twice: when the silence is noticed, and when it ends, because only then can the others respond.
+ * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). If acknowledgements have
+ * stopped, it asks twice: when it notices the silence, and again when the silence ends, because
+ * only then can the others respond.
  *
- * If the streams to all other members have broken, these may find the ports of this member closed
- * and declare it dead within 100 ms. So it is fenced at once, until a stream is open again and it
- * has asked, or until it has declared the others dead.
+ * If the streams to all other members have broken, those members may find the ports of this member
+ * closed and declare it dead within 100 ms. So this member is fenced at once. It stays fenced until
+ * a stream is open again and it has asked for the terms, or until it has declared the others dead.
  */
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
@@ -69,8 +70,8 @@ export class Fence {
     const { clock, logger, routesChangedSoon } = this.#context
     const sinceMs = this.#cutOffSinceMs
     const broken = this.#replicas.cutOffFrom()
-    // Only two other members together can declare this one dead without a suspicion period, so a
-    // single broken stream needs no fence.
+    // It takes reports from two other members to declare this member dead without a suspicion
+    // period. So the fence is needed only if at least two streams are broken.
     if (sinceMs === null && broken >= 2) {
       this.#cutOffSinceMs = clock.now()
       this.#failover.cancelAll()
@@ -84,7 +85,10 @@ export class Fence {
     }
   }
 
-  /** Whether the process was just paused, so that the requests read now have an unknown age. */
+  /**
+   * Whether the process has just resumed from a long pause. Requests that are read now may have
+   * waited in the sockets for an unknown time.
+   */
   get wasPaused(): boolean {
     const nowMs = this.#context.clock.cachedNow()
     this.#notice(nowMs)
@@ -119,8 +123,8 @@ export class Fence {
   }
 
   #listen(nowMs: number): void {
-    // Silence is not judged while fenced, because the acknowledgements from a pause may still be
-    // unread.
+    // While this member is fenced, it does not check whether its peers are silent. Acknowledgements
+    // that arrived while the process was paused may still be unread.
     if (nowMs < this.#untilMs) return
     const silentMs = nowMs - this.#replicas.heardMs()
     const silent = Number.isFinite(silentMs) && silentMs >= ISOLATED_MS

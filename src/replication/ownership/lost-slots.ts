@@ -1,6 +1,7 @@
 /**
- * Lost slots: slots that this member has taken over without a complete copy. They count as found
- * if another history replaces the new one while this member is still its primary.
+ * Lost slots: the slots that this member has taken over without a complete copy, so that entries
+ * may be missing. Such a slot counts as found again if another member, which has a better copy,
+ * later takes it from this member.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 
@@ -20,8 +21,9 @@ export class LostSlots {
   }
 
   /**
-   * Counts the slot as found if this member is deposed from the history that began with its loss.
-   * `beganStampMs` is the start of that history.
+   * Called when this member is deposed as primary of the slot. `beganStampMs` is the start of the
+   * history that has lost. If that history began with the loss of the slot's entries, the slot now
+   * counts as found.
    */
   onDeposed(slot: number, beganStampMs: number): void {
     if (this.lostStampMs(slot) < beganStampMs) return

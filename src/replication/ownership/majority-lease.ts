@@ -12,8 +12,9 @@
  * therefore never hold one slot at once, whatever gossip, failovers and transfers decide.
  *
  * Requests for an unconfirmed slot wait. After a transfer that takes one round trip, because the
- * old primary has given the slot up. If no quorum responds for long, writes are refused, and reads
- * are served again. With `partition=serve`, a member asks nobody, and only responds.
+ * old primary has given the slot up. If no quorum responds for a long time, requests stop waiting:
+ * writes are refused, and reads are served. With `partition=serve`, a member asks for no
+ * confirmations, but still responds to the requests of others.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -41,7 +42,10 @@ interface Request {
   /** The slots in the request that this member is still primary of. */
   readonly slots: SlotSet
   readonly primaryVersion: number
-  /** When to ask again, in monotonic ms. Infinite until the call has ended. */
+  /**
+   * When to send the voter the next request, in monotonic ms. Infinite while this request is in
+   * flight.
+   */
   dueMs: number
 }
 
@@ -62,10 +66,13 @@ export class MajorityLease {
   /** The slots that a quorum has confirmed until at least `#untilMs`, in monotonic ms. */
   #held = new SlotSet()
   #untilMs = Number.NEGATIVE_INFINITY
-  /** The slot table's `primaryVersion` at which `#held` had all slots of this member, or 0. */
+  /**
+   * The slot table's `primaryVersion` at the last count, if a quorum had then confirmed all slots
+   * of this member. Otherwise 0.
+   */
   #completeVersion = 0
   #noQuorumSinceMs: number | null = null
-  /** The voters at the last count of the confirmations. */
+  /** The list of voters that was used when the confirmations were last counted. */
   #voters: Voters | null = null
   #closed = false
 
@@ -78,13 +85,16 @@ export class MajorityLease {
     calls.handle(CallKind.ConfirmSlots, (_from, body, respond) => respond?.(this.#confirm(body)))
   }
 
-  /** Whether requests for a slot of this member must wait for confirmations. O(1). */
+  /**
+   * Whether requests for this slot must wait, because this member needs a majority lease for the
+   * slot and has none at the moment. O(1).
+   */
   delays(slot: number): boolean {
     if (!this.#isNeeded || this.refusesWrites) return false
     return !this.#held.has(slot) || this.#context.clock.cachedNow() >= this.#untilMs
   }
 
-  /** Whether `delays` may be true for any slot of this member. O(1). */
+  /** Whether requests for any slot of this member may have to wait for a majority lease. O(1). */
   get delaysAny(): boolean {
     if (!this.#isNeeded || this.refusesWrites) return false
     const { clock, table } = this.#context
@@ -93,8 +103,9 @@ export class MajorityLease {
 
   /**
    * Whether a quorum of voters responds, so that this member may accept writes and take quorum
-   * terms. The cluster view may still see no majority, because it ignores members that are being
-   * scaled down. A confirmation from a member that is no longer live does not count.
+   * terms. This can be true while `ClusterView` sees no majority, because the view does not count
+   * members that are being removed by a scale-down. Confirmations from members that are no longer
+   * alive are ignored.
    */
   hasQuorum(): boolean {
     if (this.#voters === null) return false
@@ -114,8 +125,8 @@ export class MajorityLease {
     const slots = table.primarySet()
     if (this.#seenVersion !== table.primaryVersion) {
       this.#seenVersion = table.primaryVersion
-      // The next request tells the voters that this member has given up its other slots, so
-      // confirmations of those slots must no longer count.
+      // Forget the confirmations of slots that this member no longer owns. Its next request omits
+      // these slots, and the voters are then free to confirm them to another primary.
       for (const last of [...this.#confirmations.values(), ...this.#requests.values()]) last.slots.retainAll(slots)
     }
     for (const [name, { untilMs }] of this.#confirmations) if (untilMs <= nowMs) this.#confirmations.delete(name)
@@ -188,8 +199,9 @@ export class MajorityLease {
     const held = new SlotSet()
     let untilMs = Number.POSITIVE_INFINITY
     for (const group of groupByVotes(slots, all)) {
-      // The lease ends with this member's own vote, because a quorum of all running voters relies
-      // on the promise that a primary gives to itself.
+      // The lease ends at the latest when this member's own vote expires. A quorum that consists of
+      // all running voters is safe only while this primary, as one of the voters, has promised the
+      // slots to itself.
       const ownMs = group.votes.find(({ name }) => name === self().name)?.untilMs ?? nowMs
       const groupMs = Math.min(ownMs, quorumUntilMs(voters, group.votes))
       if (groupMs <= nowMs) continue

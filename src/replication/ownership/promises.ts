@@ -1,8 +1,9 @@
 /**
  * Promises: the slots that this member has confirmed to their primaries (`majority-lease.ts`).
  *
- * A confirmed slot is confirmed to no other process for `PROMISE_MS`, or until its primary asks
- * again without it. Requests are numbered, because one through a relay can overtake another.
+ * After this member has confirmed a slot, it confirms the slot to no other process for
+ * `PROMISE_MS`, or until the primary sends a request that omits the slot. Requests are numbered,
+ * because a relayed request and a direct one can arrive out of order.
  */
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity } from '../core/peers.ts'
@@ -21,9 +22,10 @@ export class Promises {
   readonly #holders = new Map<string, Holder>()
 
   /**
-   * Handles a request of the process `to`, which asks for `claimed` and no longer writes to other
-   * slots. Returns the slots that are now promised to it: the claimed ones that it is known to own
-   * (`owned`) and that no other process holds a promise for.
+   * Handles a primary's request to confirm its slots. `to` is that primary, and `claimed` lists all
+   * slots that it still writes to. `owned` are its slots according to this member's slot table.
+   * Returns the slots that are now promised to the primary: those that are both claimed and owned,
+   * and not promised to another process.
    */
   promise(to: PeerIdentity, number: number, claimed: SlotSet, owned: SlotSet, nowMs: number): SlotSet {
     const id = `${to.name} ${to.generation}`
@@ -41,8 +43,8 @@ export class Promises {
       if (other !== holder)
         for (const { slots, untilMs } of other.promised) if (nowMs < untilMs) granted.removeAll(slots)
     }
-    // An earlier promise for a claimed slot stays even if it is not renewed, because the holder
-    // relies on it if this response is lost.
+    // If a claimed slot is not granted again, its earlier promise stays valid. This response may
+    // get lost, and the primary would then keep relying on that promise.
     for (const { slots } of holder.promised) slots.retainAll(claimed).removeAll(granted)
     holder.promised = holder.promised.filter(({ slots, untilMs }) => nowMs < untilMs && slots.size > 0)
     holder.promised.push({ slots: granted.copy(), untilMs: nowMs + PROMISE_MS })

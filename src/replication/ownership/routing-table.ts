@@ -18,7 +18,7 @@ import type { PeerIdentity } from '../core/peers.ts'
 import { CALL_TIMEOUT_MS, PUBLISH_MS, TABLE_FETCH_AFTER_MS, TABLE_RETRY_MS } from '../options.ts'
 import type { OwnershipTransfer } from './transfer.ts'
 
-/** The latest routing table that this member has received from another one. */
+/** The latest routing table that this member has received from a peer. */
 export interface PeerRoutes {
   readonly generation: number
   readonly version: number
@@ -32,7 +32,10 @@ export class RoutingTableBroadcast {
   readonly #transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>
   readonly #conflicts: Pick<Conflicts, 'onLateRule'>
   readonly #peers = new Map<string, PeerRoutes>()
-  /** By member: the table version that gossip has announced, until this member has that table. */
+  /**
+   * For each peer: the version of its routing table that gossip has announced. The entry is removed
+   * when this member has received that table.
+   */
   readonly #announced = new Map<string, { readonly peer: PeerIdentity; readonly version: number }>()
   #closed = false
   /** The version of this member's own table. */
@@ -55,7 +58,10 @@ export class RoutingTableBroadcast {
     calls.handle(CallKind.RoutingTableRequest, (_from, _body, respond) => respond?.(this.#encoded()))
   }
 
-  /** The latest routing table of this process of a member, if one was received. */
+  /**
+   * The latest routing table from the process with this member name and generation, or `undefined`
+   * if none was received.
+   */
   of(name: string, generation: number | undefined): PeerRoutes | undefined {
     const table = this.#peers.get(name)
     return table?.generation === generation ? table : undefined
@@ -118,8 +124,9 @@ export class RoutingTableBroadcast {
   }
 
   /**
-   * Applies an invalidation rule here, and passes it on with the routing table. A known rule has no
-   * effect. `isRequest` means that a client waits for the rule.
+   * Applies an invalidation rule on this member, and passes the rule on to the others with the
+   * routing table. A rule that is already known has no effect. `isRequest` means that the rule
+   * comes from a client that still waits for the response.
    */
   invalidate(rule: InvalidationRule, isRequest: boolean = false): void {
     const { changes, hybrid, store } = this.#context
@@ -127,8 +134,8 @@ export class RoutingTableBroadcast {
     hybrid.observe(rule)
     this.#conflicts.onLateRule(rule, isRequest)
     changes.reportInvalidation(rule)
-    // An old prefix rule causes no broadcast, or members that have forgotten it would keep sending
-    // it to each other.
+    // A prefix rule is broadcast only while it is recent. Members forget old rules, so they would
+    // take an old rule for new each time, and send it back and forth forever.
     if (rule.scope === 'database') this.changed(true)
     else if (rule.ms > hybrid.stampMs() - MIN_RULE_MS) this.changed(false)
   }
@@ -160,7 +167,8 @@ export class RoutingTableBroadcast {
 
   #read(from: PeerIdentity, body: Buffer): void {
     const { version, primaryVersion, rules, complete, primaries } = decodeTable(body)
-    // Rules are applied even from a known version, because they may be newer than its broadcast.
+    // The invalidation rules are applied even if this version of the table is already known,
+    // because the sender may have added rules without raising the version yet.
     for (const rule of rules) this.invalidate(rule)
     if (this.#has(from, version)) return
     const { members, table } = this.#context
@@ -172,16 +180,17 @@ export class RoutingTableBroadcast {
         if (news.size > 0) this.#transfer.onOwnerHeard(news, term)
       }
     })
-    // The terms of a dead member may have been ignored. Its table is not stored, so that it is read
-    // again if the member refutes its death.
+    // If the sender is considered dead, its terms may just have been ignored. Its table is then not
+    // stored, so that the table is fetched again if the sender turns out to be alive.
     if (members.isGone(from.name, from.generation)) return
     this.#peers.set(from.name, { generation: from.generation, version, primaryVersion, primary, complete })
     this.#context.routesChangedSoon()
   }
 
   /**
-   * Selects the slots for which `term` is news to this member. This includes its migrating slots,
-   * for which the announcement confirms the transfer.
+   * Selects the slots for which this member has to process the announced `term`. These are the
+   * slots with another known term, and those that this member is transferring, because the
+   * announcement confirms their transfer.
    */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context

@@ -20,13 +20,19 @@ export interface StabilityParts {
 }
 
 export class Stability {
-  /** False while this member has long been the only one, so that no other member can depose it. */
+  /**
+   * Whether another member could depose this member as primary. False if this member has been alone
+   * in the cluster for a long time.
+   */
   mayBeDeposed = true
   readonly #context: Context
   readonly #parts: StabilityParts
   /** When this member last saw no majority, in monotonic ms. */
   #minorityMs: number
-  /** When an absent member could last have had copies, in monotonic ms. */
+  /**
+   * The last time at which some member was absent that might still have copies of slots, in
+   * monotonic ms.
+   */
   #absenceMs: number
   /** When this member was last out of contact with any member, in monotonic ms. */
   #troubleMs: number
@@ -47,14 +53,19 @@ export class Stability {
     return isCalm
   }
 
-  /** Called when gossip reports a live member. `isNew`: this member has no stream to it yet. */
+  /**
+   * Called when gossip reports a live member. `isNew` means that this member has no replication
+   * stream to the reported member yet.
+   */
   memberPresent(isNew: boolean): void {
     const { store, table } = this.#context
     const { failover, transfer } = this.#parts
     if (isNew) this.#noteTrouble()
     if (!failover.isUnused) return
     failover.isUnused = false
-    // A member that was written to while it ran alone takes quorum terms, to keep those writes.
+    // If clients have written to this member while it ran alone, it raises its terms to quorum
+    // terms. Otherwise the terms of the cluster that it joins would win, and those writes would be
+    // lost.
     if (store.highestStamp.ms === 0) return
     for (const [term, slots] of table.primariesByTerm()) transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
   }
@@ -67,13 +78,16 @@ export class Stability {
     if (members.unreachable().length > 0) this.#noteTrouble()
     if (view().quorum() !== 'most') this.#minorityMs = nowMs
     if (mayCopiesReturn()) this.#absenceMs = nowMs
-    // Old rules are kept while a member is absent or out of contact, because it may lack them.
+    // Old invalidation rules are kept while any member is absent or out of contact, because that
+    // member may not have received them yet.
     if (this.#minorityMs < nowMs && table.unowned.size === 0)
       store.forgetRules(hybrid.physicalMs(), nowMs - Math.max(this.#troubleMs, this.#absenceMs) < CALM_MS)
   }
 
   /**
-   * Replaces minority and provisional terms whose cause has been gone for long enough. O(slots).
+   * Raises the rank of this member's terms. A minority term becomes a quorum term when a majority
+   * has been reachable for long enough. A provisional term becomes a regular one when, for as long,
+   * no absent member could have had a better copy. O(slots).
    */
   raiseRanks(nowMs: number): void {
     if (this.#parts.failover.isUnused) return

@@ -43,8 +43,9 @@ export class StepDown {
     this.#deposed = new Map()
     for (const [term, slots] of deposed) {
       logger.warn({ owner: term.name, slots: slots.size }, 'deposed: another member is primary under a higher term')
-      // The other primary may have a lower minority term by now. Without this message, each of the
-      // two members would consider the other one the owner.
+      // Tell the new owner under which term this member has accepted it. That owner may have
+      // switched to a lower minority term meanwhile. Without this message, each of the two members
+      // could then consider the other one the owner.
       calls.tell(term.name, CallKind.Terms, encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer())
     }
   }

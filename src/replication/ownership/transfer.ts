@@ -2,8 +2,8 @@
  * Ownership transfer: moves slots from a live primary to another member. No write is lost, and
  * requests wait for one round trip.
  *
- * 1. The primary offers slots. The target responds with a new number and the slots that
- * it has in sync.
+ * 1. The primary offers slots. The receiving member (the target) responds with a number that
+ *    identifies the offer, and with the slots that it has in sync.
  *
  * 2. The primary stops executing requests for a batch of these slots, and writes a transfer record
  * with a new term into the streams of all replicas, after the last write.
@@ -11,16 +11,16 @@
  * 3. The target becomes primary when it reads the record, but only within `ACCEPT_WITHIN_MS` of its
  * response.
  *
- * 4. If the target does not confirm within `TAKE_BACK_MS`, the old primary asks. It takes the slots
- * back under a new term only after the target has responded that it will not accept them. So a slot
- * never has two primaries.
+ * 4. If the target does not confirm within `TAKE_BACK_MS`, the old primary asks the target which
+ *    slots it has taken. It takes the slots back under a new term only after the target has
+ *    responded that it will not accept them. So a slot never has two primaries.
  *
  * 5. At the next tick after the confirmation, the remaining slots are offered again. Their batches
  * get the same term, so that routing tables stay small.
  *
  * A batch costs CPU time on all members, and requests wait if batches follow each other closely. So
  * offers are paced, and the targets are served round robin. The first batches of a process are
- * small, because V8 compiles their code.
+ * small, because the transfer code is slow until V8 has compiled it.
  */
 
 import assert from 'node:assert/strict'
@@ -57,7 +57,7 @@ interface PendingTransfer {
   readonly target: PeerIdentity
   readonly term: Term
   readonly slots: SlotSet
-  /** The slots that the target has accepted, but that did not fit into this batch. */
+  /** The slots that the receiving member has accepted, but that did not fit into this batch. */
   readonly rest: SlotSet
   readonly sentMs: number
   asking: boolean
@@ -74,17 +74,29 @@ export class OwnershipTransfer {
   readonly #context: Context
   readonly #replicas: Replicas
   readonly #streams: Pick<SlotStreams, 'transferred' | 'end'>
-  /** The members that have not yet responded to an offer. */
+  /** The members that have not yet responded to this member's offer to transfer slots to them. */
   readonly #offered = new Set<string>()
-  /** By target, oldest first: the offers that the pacing has delayed. */
+  /**
+   * The offers of slots that the rate limit has delayed, oldest first, by the name of the member
+   * that is to receive the slots.
+   */
   readonly #delayed = new Map<string, { readonly slots: SlotSet; readonly earlier: Term | null }>()
-  /** Until when earlier batches have used up the pace of transfers, in monotonic ms. */
+  /**
+   * The rate limiter for slot transfers: each batch moves this time forward, and no batch starts
+   * while the time is a tick or more ahead. In monotonic ms.
+   */
   #pacedUntilMs = 0
   #isPaced = true
   #pendingTransfers: PendingTransfer[] = []
-  /** The offers that this member has answered as a target, by the number that it gave them. */
+  /**
+   * The offers of slots that this member has received and answered, by the number that it gave each
+   * offer.
+   */
   readonly #requests = new Map<number, Request>()
-  /** By number of the offer: the slots whose transfer record this member would still accept. */
+  /**
+   * The slots that this member has agreed to take over and still waits for, by the number of their
+   * offer.
+   */
   readonly #awaited = new Map<number, SlotSet>()
   #nextNumber = 1
   transferredTotal = 0
@@ -104,12 +116,18 @@ export class OwnershipTransfer {
     )
   }
 
-  /** Whether this member has an offer or a transfer that is delayed or waits for its target. */
+  /**
+   * Whether an offer or a transfer of this member's slots is unfinished: it is delayed by the rate
+   * limit, or waits for the receiving member.
+   */
   get isPending(): boolean {
     return this.#delayed.size + this.#offered.size + this.#pendingTransfers.length > 0
   }
 
-  /** Ends the pacing of transfers, so that each target gets a batch in every tick. */
+  /**
+   * Turns off the rate limit for slot transfers, so that each receiving member gets a batch of
+   * slots in every tick.
+   */
   hurry(): void {
     this.#isPaced = false
   }
@@ -127,8 +145,9 @@ export class OwnershipTransfer {
     const returns = new Map<string, SlotSet>()
     const { self, table, view } = this.#context
     const slots = table.primarySet()
-    // The slot of the unsharded databases stays here. Clients keep their connections to its primary
-    // for days, and all their requests would be forwarded after a move.
+    // The slot of the unsharded databases does not move back to its preferred owner. Clients keep
+    // their connections to that slot's primary for days, so after a move all their requests would
+    // have to be forwarded.
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
     forEachRange(slots, this.#replicas.rangeEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
@@ -161,17 +180,17 @@ export class OwnershipTransfer {
       }
     })
     for (const slot of moved) this.#replicas.release(slot)
-    // The copies count as current at the time of the transfer, not now: a late confirmation says
-    // nothing about the new owner's writes since then.
+    // This member's copies are recorded as in sync at the time when the transfer was sent, not now.
+    // The confirmation may be late, and the new owner may have accepted writes since then.
     const transfer = this.#pendingTransfers.find((pending) => sameTerm(pending.term, term))
     this.#streams.transferred(moved, transfer?.sentMs ?? clock.now())
     this.transferredTotal += moved.size
   }
 
   /**
-   * Called on the target when it reads a transfer record in the stream of `from`. Returns the set
-   * to which the caller must add the slots that it takes, or `null` if the transfer is not
-   * accepted.
+   * Called on the receiving member when it reads a transfer record in the replication stream of the
+   * old owner `from`. Returns `null` if the transfer is not accepted. Otherwise returns an empty
+   * set, to which the caller must add the slots that it takes over.
    */
   acceptTransfer(from: PeerIdentity, number: number, nowMs: number): SlotSet | null {
     const request = this.#requests.get(number)
@@ -183,8 +202,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Whether this member expects a transfer record for the slot. Requests for the slot wait
-   * meanwhile, because other members may have read the record and already send them here.
+   * Whether the slot is about to be transferred to this member. Requests for the slot then wait
+   * here instead of being forwarded, because other members may have learned of the transfer first
+   * and already send their requests to this member.
    */
   isImporting(slot: number, nowMs: number): boolean {
     this.#expireOffers(nowMs)
@@ -200,9 +220,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Gives slots of this member a new term of its own, which their replicas follow. This reverts a
-   * failed transfer to `from`, or raises the rank of a term. `like` supplies the rank and the
-   * history.
+   * Gives slots of this member a new term, and tells their replicas to follow it. This is used to
+   * raise the rank of a term, or to revert a failed transfer to the member `from`. The new term
+   * copies its rank and its history from the term `like`.
    */
   takeNewTerm(slots: SlotSet, like: Term, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
@@ -217,8 +237,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Returns a stamp above all terms of the slots, even a term from a clock that is ahead, because
-   * replicas ignore a lower term.
+   * Returns a stamp that is higher than all known terms of the slots, because replicas ignore a
+   * lower term. The current time may not be enough, if a term was created by a member whose clock
+   * is ahead.
    */
   #stampAbove(slots: SlotSet): Stamp {
     return this.#context.hybrid.nextAbove(this.#highest(slots))
@@ -272,8 +293,8 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Reserves time for a batch of these slots. Returns false if the pace allows no further batch
-   * before the next tick.
+   * Applies the rate limit for slot transfers to a batch of these slots. Returns true and counts
+   * the batch if it may start now. Returns false if it must wait for a later tick.
    */
   #reserveBatch(slots: SlotSet): boolean {
     const nowMs = this.#context.clock.now()
@@ -292,8 +313,8 @@ export class OwnershipTransfer {
     const slots = new SlotSet()
     const batchSlots = this.#isPaced ? TRANSFER_BATCH_SLOTS : HURRIED_BATCH_SLOTS
     const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
-    // The new term keeps the rank and the history of the old one, so a batch has only slots that
-    // agree in both.
+    // All slots of a batch get one new term, which inherits the rank and the history of their old
+    // terms. So a batch may only contain slots whose terms have the same rank and history.
     const isAlike = (a: Term, b: Term): boolean => compareRanks(a, b) === 0 && sameHistory(a, b)
     let like: Term | undefined
     for (const slot of rest) {
@@ -322,7 +343,10 @@ export class OwnershipTransfer {
     if (!fits) logger.info({ target: target.name, slots: slots.size + rest.size }, 'transferring slots')
   }
 
-  /** Sends delayed offers, checks unconfirmed transfers, and continues the confirmed ones. */
+  /**
+   * Sends the offers of slots that the rate limit has delayed. If a slot transfer is confirmed,
+   * offers its remaining slots. If a confirmation is overdue, asks the receiving member about it.
+   */
   checkPending(nowMs: number): void {
     for (const [target, { slots, earlier }] of [...this.#delayed]) {
       this.#delayed.delete(target)
@@ -332,14 +356,15 @@ export class OwnershipTransfer {
       if (this.#unconfirmed(transfer).size === 0) {
         this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - transfer.sentMs)
         this.#pendingTransfers = this.#pendingTransfers.filter((other) => other !== transfer)
-        // Only a timely confirmation continues with the remaining slots. A target that was slow or
-        // has refused waits for the next regular offer.
+        // The remaining slots are offered at once only if the receiving member has confirmed this
+        // batch in time. A member that was slow or has refused must wait for the next periodic
+        // offer.
         if (nowMs - transfer.sentMs < TAKE_BACK_MS) this.#offer(transfer.target.name, transfer.rest, transfer.term)
       } else if (nowMs - transfer.sentMs >= TAKE_BACK_MS && !transfer.asking) this.#ask(transfer)
     }
   }
 
-  /** The slots that the target has not confirmed. */
+  /** The slots of this transfer that the receiving member has not confirmed yet. */
   #unconfirmed({ slots, term }: PendingTransfer): SlotSet {
     const { table } = this.#context
     const unconfirmed = slots.copy().retainAll(table.activeSlots)
@@ -349,8 +374,8 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Asks a target that has not confirmed a transfer which slots it has taken, and takes the others
-   * back. The next tick repeats a failed call.
+   * Asks a member that has not confirmed a slot transfer which of the slots it has taken, and takes
+   * the other slots back. If the call fails, the next tick repeats it.
    */
   #ask(transfer: PendingTransfer): void {
     transfer.asking = true
@@ -386,8 +411,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * On the target: returns the slots that it has taken for the offer `number`. If it has not read
-   * the transfer record yet, it will no longer accept it.
+   * On the receiving member: returns the slots that it has taken over for the offer `number`. If it
+   * has not read the transfer record yet, it will reject that record later, so that the old owner
+   * can safely take the slots back.
    */
   #confirm(number: number): Buffer {
     const taken = this.#requests.get(number)?.taken ?? null

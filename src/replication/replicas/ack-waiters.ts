@@ -2,8 +2,9 @@
  * Ack waiters: wait until replicas have received the writes of this member. `ack=replica` needs one
  * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that have them.
  *
- * A replica that is leaving may end at any moment. It does not count when a write is admitted, but
- * if there is no other replica, it acknowledges the writes that were admitted earlier.
+ * A replica that is leaving may end at any moment. It is ignored in the check whether a new write
+ * has a replica. If no other replica remains, its acknowledgements still count for the writes that
+ * are already waiting.
  *
  * A complete copy takes over before a partial one. So while a replica is in sync and responds, a
  * write is not acknowledged without it.
@@ -73,10 +74,10 @@ export class AckWaiters {
   }
 
   /**
-   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or for
-   * `timeoutMs`. Then calls `done` with durations in ms: at least `i + 1` replicas of each slot
-   * have all writes of the last `spansMs[i]`. Calls `done` with `null` as soon as this member is no
-   * longer primary of one of the slots.
+   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or until
+   * `timeoutMs` has passed. `done` then gets a list of durations in ms, longest first: in every
+   * slot, at least `i + 1` replicas have all writes of the last `spansMs[i]`. If this member stops
+   * being primary of one of the slots, `done` gets `null` instead.
    */
   spans(
     slots: readonly number[],
@@ -107,7 +108,8 @@ export class AckWaiters {
     }
     for (const sender of [...behind]) {
       const cancel = sender.onAllAcknowledged((arrival) => {
-        // A replica whose stream has started over no longer lags either: its span begins anew.
+        // A replica also stops counting as behind if its stream has started over. The time for
+        // which it has all writes is then measured from that restart.
         if (arrival !== 'gone') behind.delete(sender)
         if (timer !== null) look()
       })
@@ -116,7 +118,11 @@ export class AckWaiters {
     look()
   }
 
-  /** Computes the result of `spans`, in descending order. Replicas in `behind` do not count. */
+  /**
+   * Returns for how long the replicas have received all writes, in ms and longest first. Each slot
+   * has such a list, and the result has the minimum of all slots at each index. The replicas in
+   * `behind` have unacknowledged writes, and are left out.
+   */
   #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
     let shortest: number[] | null = null
     for (const slot of slots) {

@@ -10,13 +10,19 @@ import type { Context } from '../core/context.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 
 export interface Assignment {
-  /** The replicas to stream to, with a substitute for each silent one. */
+  /**
+   * The replicas that receive the writes. For each replica that does not respond, the list also has
+   * a temporary substitute.
+   */
   readonly replicas: readonly ReplicationSender[]
   /** Replicas that are assigned to the slot, connected and not leaving. */
   readonly assignedReplicas: readonly ReplicationSender[]
-  /** Whether the slot has as many assigned replicas as configured, and none is silent. */
+  /** Whether the slot has as many assigned replicas as configured, and all of them respond. */
   readonly isFullyAssigned: boolean
-  /** The first available member in preference order, which may be this one. */
+  /**
+   * The member that should own the slot: the first available one in the slot's preference order. It
+   * may be the local member.
+   */
   readonly preferredOwner: string | undefined
 }
 
@@ -35,15 +41,18 @@ export class AssignmentCache {
     this.#senders = senders
   }
 
-  /** Assigns the copies of these unreachable members to other members. */
+  /**
+   * Sets the members that are unreachable. From now on, other members are assigned as replicas in
+   * their place.
+   */
   excludeUnreachable(names: ReadonlySet<string>): void {
     this.#unreachable = names
     this.sendersChanged()
   }
 
   /**
-   * Clears the cache after a stream was added or removed, or its replica became or ceased to be
-   * silent.
+   * Clears the cached assignments. Called when a replication stream was added or removed, or when a
+   * replica has stopped or resumed responding.
    */
   sendersChanged(): void {
     this.#cutOff = null
@@ -86,8 +95,8 @@ export class AssignmentCache {
   }
 
   /**
-   * Chooses a leaving member as the substitute of last resort. It acknowledges writes for as long
-   * as it runs.
+   * Chooses a member that is shutting down as a temporary replica, for a slot that has no other
+   * reachable replica. That member can acknowledge writes until it exits.
    */
   #leaving(view: ClusterView, cutOff: ReadonlySet<string>): string[] {
     return [...this.#senders.keys()].filter((name) => view.isLeaving(name) && !cutOff.has(name)).slice(0, 1)

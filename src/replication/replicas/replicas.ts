@@ -9,7 +9,8 @@
  *
  * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
  * replicas, which get only new writes, similar to hinted handoff. After `UNREACHABLE_AFTER_MS`, or
- * if its backlog was dropped, they are assigned its slots. Only the primary decides this.
+ * if the silent member's backlog was dropped, they replace that member as assigned replicas. Only
+ * the primary decides this.
  */
 
 import assert from 'node:assert/strict'
@@ -104,8 +105,8 @@ export class Replicas {
   }
 
   /**
-   * The number of live members from which this one is cut off, because all its streams are broken.
-   * 0 if any stream is open, or none ever was.
+   * If all replication streams of this member are broken, returns the number of live members that
+   * it is cut off from. Returns 0 if any stream is open, or if no stream has ever been open.
    */
   cutOffFrom(): number {
     for (const sender of this.#senders.values()) if (sender.isOpen) return 0
@@ -117,7 +118,10 @@ export class Replicas {
     return QUIET_BEAT_MS * Math.max(1, Math.ceil(this.#senders.size / MEMBERS_PER_QUIET_BEAT))
   }
 
-  /** Whether `tick` has work to do, or a replica is late and may soon count as silent. */
+  /**
+   * Whether `tick` has work to do, or a replica's acknowledgement is overdue, so that the replica
+   * may soon have to be treated as silent.
+   */
   isChanging(nowMs: number): boolean {
     if (this.#dirty) return true
     for (const sender of this.#senders.values())
@@ -180,8 +184,8 @@ export class Replicas {
     if (this.#senders.size === 0) return
     const replicas = this.#bySlot[slot] as readonly ReplicationSender[]
     const { store } = this.#context
-    // A tombstone that frees memory counts as protected, because the entry that it replaces may
-    // have been protected.
+    // A delete that frees memory is accounted as freeing non-evictable memory, because the deleted
+    // entry may have been one that the eviction policy protects.
     const isProtected = !store.isEvictable(entry) && (!entry.tombstone || store.growthBytes < 0)
     for (let i = 0; i < replicas.length; i++)
       (replicas[i] as ReplicationSender).memory.add(store.growthBytes, isProtected)
@@ -252,7 +256,10 @@ export class Replicas {
     return this.#context.view().firstAvailable(slot, isInSync)
   }
 
-  /** The first available member in preference order, which may be this one. */
+  /**
+   * Returns the member that should own the slot: the first available one in the slot's preference
+   * order. It may be the local member.
+   */
   preferredOwner(slot: number): string | undefined {
     return this.#assignments.of(slot).preferredOwner
   }
@@ -263,8 +270,8 @@ export class Replicas {
   }
 
   /**
-   * Returns the end of the range of slots from `from` that have the same assignment, and the same
-   * replicas in the same states.
+   * Returns the first slot after `from` that differs from it in its assignment, its replicas or
+   * their states. Returns `to` if there is none before `to`.
    */
   readonly rangeEnd: RangeEnd = (from, to) => {
     let end = sameUntil(this.#bySlot, from, this.#context.view().ring.rangeEnd(from, to))
@@ -287,9 +294,10 @@ export class Replicas {
   }
 
   /**
-   * Writes a transfer record into the streams of all replicas of the slots, and sends it at once.
-   * A transfer to another member first waits until all replicas have the last writes. Otherwise the
-   * stream of the new owner could overtake them, and find a copy that differs.
+   * Writes the record that gives the slots a new term into the streams of all their replicas, and
+   * sends it without delay. If the slots move to another member, the record is held back until all
+   * replicas have acknowledged the last writes. Otherwise the new owner's stream could reach a
+   * replica before those writes, and the replica's copy would seem to differ.
    */
   writeTransfer(number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
@@ -320,9 +328,9 @@ export class Replicas {
   }
 
   /**
-   * Starts the streams of slots that this member has just become primary of. It must have written
-   * nothing under `term` yet, so that the replicas miss nothing. After a transfer, the former owner
-   * has all entries and becomes a replica.
+   * Starts to replicate slots that this member has just become primary of. Call this before the
+   * first write under `term`, so that the replicas miss no write. After a planned transfer, the
+   * former owner has all entries and becomes a replica.
    */
   ownershipTaken(term: Term, slots: SlotSet): void {
     const { table } = this.#context
@@ -332,7 +340,8 @@ export class Replicas {
   }
 
   tick(nowMs: number): void {
-    // A fenced member judges nobody, because after a pause of its own, all members seem silent.
+    // While this member is fenced, it marks no replica as silent. Its own process may have been
+    // paused, which makes all replicas seem silent.
     if (!this.#context.isFenced()) this.#findSilent(nowMs)
     if (this.#dirty) {
       this.#dirty = false
@@ -438,7 +447,8 @@ export class Replicas {
 
   /**
    * Returns the replicas that receive the writes of the slots `[from, to)` from now on: `replicas`,
-   * plus the temporary or leaving ones that are still needed. Adds the others to `unfollow`.
+   * plus the temporary or leaving replicas that are still needed. Former replicas that are no
+   * longer needed are added to `unfollow`.
    */
   #keep(
     from: number,
@@ -456,8 +466,8 @@ export class Replicas {
       // acknowledgement.
       const isLast = sender.isLeaving && replicas.length === 0
       if (follows && (isLast || !this.#assignedInSync(from))) kept = [...kept, sender]
-      // The unfollow frame also goes to a replica that has switched to another primary, because it
-      // may think that this one still streams to it.
+      // A replica that has already switched to another primary also gets the unfollow frame,
+      // because it may still believe that this member streams the slots to it.
       else if (current) addToGroup(unfollow, sender, from, to)
     }
     return kept
@@ -533,8 +543,9 @@ export class Replicas {
   }
 
   /**
-   * Whether the replica should get a complete copy of the slot. An assigned replica does. Another
-   * one does only if this member is stopping and no replica could take over.
+   * Whether the replica should get a complete copy of the slot, not only new writes. That is true
+   * for an assigned replica. For any other replica, it is true only if this member is leaving, no
+   * replica is ready to take the slot over, and this replica is the slot's preferred owner.
    */
   #shouldHoldCopy(slot: number, sender: ReplicationSender, nowMs: number): boolean {
     if (this.#assignments.of(slot).assignedReplicas.includes(sender)) return true
@@ -547,8 +558,8 @@ export class Replicas {
 
   #assignedInSync(slot: number): boolean {
     const { assignedReplicas: assigned, isFullyAssigned } = this.#assignments.of(slot)
-    // While the slot has too few assigned replicas, the result is false, so that no other copy is
-    // dropped.
+    // A slot with too few assigned replicas does not count as in sync, so that its temporary and
+    // leaving replicas are kept.
     if (!isFullyAssigned) return false
     for (const sender of assigned) if (sender.state(slot) !== ReplicaState.InSync) return false
     return true

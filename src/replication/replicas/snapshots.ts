@@ -28,8 +28,8 @@ export interface SnapshotTotals {
 interface Job {
   readonly slot: number
   /**
-   * When the slot entered the state `SendingSnapshot`. This tells the job from a later one for the
-   * same slot.
+   * When the slot entered the state `SendingSnapshot`, in monotonic ms. The time distinguishes this
+   * job from a later snapshot of the same slot.
    */
   readonly sinceMs: number
   /** Where the scan of the slot continues. `null` before the first part. */
@@ -60,8 +60,8 @@ export class Snapshots {
   }
 
   /**
-   * Queues a snapshot of the slot. It is dropped silently if the slot leaves the state
-   * `SendingSnapshot`.
+   * Queues a snapshot of the slot for the replica. The snapshot is cancelled without notice if the
+   * slot leaves the state `SendingSnapshot`.
    */
   begin(slot: number): void {
     this.#sender.setState(slot, ReplicaState.SendingSnapshot)
@@ -87,7 +87,8 @@ export class Snapshots {
   #continue(): void {
     if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
     if (!this.#writePart()) {
-      // The replica's acknowledgement of the heartbeat reports whether it has free memory again.
+      // Send a heartbeat, because the replica's acknowledgement will tell whether it has free
+      // memory again.
       this.#sender.sendHeartbeat()
       this.#continueLater()
       return
@@ -105,7 +106,8 @@ export class Snapshots {
     const { discards, store } = this.#context
     const sender = this.#sender
     // Backpressure: wait while the replica has no memory for snapshots. If evictions cannot free
-    // any, one part is still sent, so that the replica can decline the snapshot.
+    // memory there, waiting would never end. One part is then sent anyway, so that the replica can
+    // decline the snapshot.
     if (sender.memory.snapshotBytes <= 0 && (sender.memory.roomBytes > 0 || this.#partsInFlight > 0)) return false
     let [entries, bytes, reads] = [0, 0, 0]
     const isFull = (): boolean =>
@@ -131,7 +133,8 @@ export class Snapshots {
         job.position = store.scanSlot(job.slot, job.position, add, MAX_SNAPSHOT_ENTRIES_READ)
         frames.endSnapshot()
       })
-      // The scan also reads the invalidated entries that it skips, so they count towards the limit.
+      // The scan also has to read the invalidated entries that it skips, so all entries of the slot
+      // count towards `MAX_SNAPSHOT_ENTRIES_READ`.
       reads += 1 + (store.hasHiddenEntries ? store.slotEntries(job.slot) : 0)
       if (job.position !== null) break
       this.#jobs.delete(job)

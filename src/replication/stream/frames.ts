@@ -41,15 +41,21 @@ export const FRAME_HEADER_BYTES = 5
 export interface DigestCheck {
   readonly slot: number
   /**
-   * The digest of the primary's copy. `null` if it would include invalidated entries, which the
-   * copies remove at different times.
+   * The digest of the primary's copy of the slot. `null` while the primary is still removing
+   * invalidated entries from a large slot. Each copy removes them at a different time, so the
+   * digests could not be compared.
    */
   readonly digest: { readonly high: number; readonly low: number } | null
 }
 
-/** The state of the sender that ends each message and heartbeat. */
+/**
+ * The progress report of the primary, which is the last part of each stream message and heartbeat.
+ */
 export interface Progress {
-  /** The `sentMs` of the latest acknowledgement that the sender has read, or 0. */
+  /**
+   * The send time in the latest acknowledgement that the primary has read, echoed back to the
+   * replica. The time is in the replica's monotonic ms, and 0 before the first acknowledgement.
+   */
   readonly echo: number
   /** Whether the stream has reported all key changes since the replica asked for them. */
   readonly hasChanges: boolean
@@ -197,8 +203,9 @@ export class FrameWriter {
   }
 
   /**
-   * Tells the replica to follow this primary for the slots in `checks`. `fresh` means that `term`
-   * has had no write yet, so a copy that has followed the transfer misses nothing.
+   * Tells the replica to follow this primary for the slots in `checks`. `fresh` means that the
+   * primary has not written anything under `term` yet, so a copy that was up to date when the term
+   * began has missed no write.
    */
   follow(term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     this.#termAndChecks(FrameType.Follow, term, checks, fresh)
@@ -310,7 +317,10 @@ export interface StreamAck {
   readonly sentMs: number
   /** The state of the replica's copies. `null` if it is unchanged since the last report. */
   readonly status: ReplicaStatus | null
-  /** The slots with writes that the replica has read, but has not stored or has discarded again. */
+  /**
+   * The slots in which the replica has received writes that it does not have: it could not store
+   * them, or has since removed them for lack of memory.
+   */
   readonly refused?: SlotSet | null | undefined
   /** The slots whose snapshots the replica declines for now. */
   readonly declined?: SlotSet | null | undefined

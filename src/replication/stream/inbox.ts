@@ -3,11 +3,13 @@
  *
  * A replica that is behind reads megabytes at once, and applying them takes hundreds of ms. So
  * messages wait here once the time budget of the turn is spent, and the streams are served round
- * robin. A waiting message is not acknowledged, so the window of its sender limits the queue
- * (backpressure). It is applied even if its link has closed, because its primary may have crashed.
+ * robin. A waiting message is not acknowledged, so the sender's limit for unacknowledged bytes also
+ * limits this queue (backpressure). A waiting message is applied even if its connection has closed,
+ * because a primary that has crashed cannot send it again.
  *
- * Primaries do not wait for their replicas. A member that is always busy therefore gives the
- * streams a multiple of the time that its other work takes.
+ * Primaries do not wait for their replicas, so a replica that is always busy could fall behind
+ * forever. To catch up, it spends up to `STREAM_SHARE` times as long on the streams as on its other
+ * work.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { MessagePool } from '../../lib/message-pool.ts'
@@ -19,16 +21,22 @@ export class StreamInbox {
   /** The waiting messages of each stream. The first stream in the map is served next. */
   readonly #waiting = new Map<PeerLinkEvents, Buffer[]>()
   /**
-   * Waiting messages are copied to pooled memory, because only a full garbage collection would free
-   * a buffer that has waited.
+   * Waiting messages are copied into pooled memory. An ordinary buffer that lives that long would
+   * move to V8's old generation, and only a full garbage collection would free it.
    */
   readonly #memory = new MessagePool()
   readonly #endTurnSoon: () => void
   /** The time spent on stream messages in this turn, in ms. */
   #spentMs = 0
-  /** When the last turn ended with waiting messages, in monotonic ms, or `null`. */
+  /**
+   * When the previous turn of the event loop stopped applying messages although some were still
+   * waiting, in monotonic ms. `null` if none were waiting.
+   */
   #pausedMs: number | null = null
-  /** The time that other work than the streams took in the previous turn, in ms. */
+  /**
+   * The time spent on everything except stream messages in the previous turn of the event loop, in
+   * ms.
+   */
   #lastOtherMs = 0
 
   constructor(clock: Clock) {
@@ -37,8 +45,9 @@ export class StreamInbox {
   }
 
   /**
-   * Returns handlers that pass messages to `stream` in order, within the time budget. `stream` must
-   * not keep the buffers of the messages.
+   * Wraps the handlers of a replication stream. The wrapper passes the messages on in order, but
+   * delays them when the current turn of the event loop has spent too much time on streams. The
+   * handlers must not keep the buffers of the messages.
    */
   before(stream: PeerLinkEvents): PeerLinkEvents {
     return { message: (message) => this.#received(stream, message), closed: (reason) => stream.closed(reason) }
@@ -66,8 +75,8 @@ export class StreamInbox {
 
   #endTurn(): void {
     const otherMs = this.#pausedMs === null ? 0 : this.#clock.now() - this.#pausedMs
-    // The budget follows the shorter of the last two turns, so that a single long turn is not made
-    // longer still.
+    // The time allowed for stream messages grows with the time that other work takes. The shorter
+    // of the last two turns is used, so that one unusually long turn is not made even longer.
     const shareMs = Math.max(STREAM_TURN_MS, STREAM_SHARE * Math.min(otherMs, this.#lastOtherMs))
     this.#lastOtherMs = otherMs
     for (const [stream, messages] of this.#waiting) {

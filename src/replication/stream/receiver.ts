@@ -11,8 +11,8 @@
  * Consecutive entries are looked up together before the first one is applied (`RequestBatch`).
  *
  * The receiver measures by its own clock how current the copies are. Each acknowledgement carries
- * its time of sending, and the primary returns the latest one with its next message. That message
- * comes after everything the primary had written when it read the acknowledgement.
+ * the time at which it was sent, and the primary echoes the latest such time in its next message.
+ * When that message arrives, the copies have every write from before the echoed time.
  */
 
 import assert from 'node:assert/strict'
@@ -70,7 +70,10 @@ export interface ReceiverEvents {
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   invalidated(rule: InvalidationRule): void
-  /** Keeps the search indexes that the primary's store uses. See `Store.keepIndexes`. */
+  /**
+   * Tells the local store to keep the search indexes that the primary's store uses. See
+   * `Store.keepIndexes`.
+   */
   keepIndexes(indexes: number): void
   /** Called when the stream has lost frames, so that its copies are no longer in sync. */
   gap(receiver: ReplicationReceiver): void
@@ -111,19 +114,24 @@ export class ReplicationReceiver {
   messageStamp: Stamp = ZERO_STAMP
   lastHeardMs: number
   /**
-   * The slots with writes that this member could not store: those not reported yet, and all so far.
-   * The latter are reported again after a reconnect, because an acknowledgement may have been lost.
+   * The slots with writes that this member could not store. `#refused` has those that are not yet
+   * reported to the primary. `#refusedOnLink` has all of them, and is reported again after a
+   * reconnect, because an acknowledgement may have been lost.
    */
   #refused: SlotSet | null = null
   #refusedOnLink: SlotSet | null = null
   /**
-   * The declined snapshots, requested evictions and served reads that the next acknowledgement
-   * reports.
+   * Three things that the next acknowledgement reports to the primary: the slots whose snapshots
+   * this member declines, the bytes that the primary should evict, and the keys that clients have
+   * read here.
    */
   #declined: SlotSet | null = null
   #evictBytes = 0
   readonly #reads = new ByteWriter(256)
-  /** The copies have everything that the primary had written at this time, in monotonic ms. */
+  /**
+   * The copies have every write that the primary had made up to this time, in this member's
+   * monotonic ms.
+   */
   upToDateAtMs = Number.NEGATIVE_INFINITY
   /**
    * This member has received all key changes that the primary made before this time, in monotonic
@@ -175,22 +183,25 @@ export class ReplicationReceiver {
     if (this.#link === link) this.#link = null
   }
 
-  /** Soon sends an acknowledgement that reports which copies are in sync. */
+  /** Schedules an acknowledgement that tells the primary which copies are in sync. */
   statusChanged(): void {
     this.#statusDue = true
     this.#ackSoon()
   }
 
   /**
-   * Like `statusChanged`, but sends nothing if the primary knows the status. In a large cluster,
-   * most changes concern other primaries.
+   * Schedules an acknowledgement that tells the primary which copies are in sync, but only if that
+   * differs from the last report. In a large cluster, most changes concern other primaries.
    */
   statusMayHaveChanged(): void {
     this.#isStatusDoubted = true
     this.#checkStatusSoon()
   }
 
-  /** Sends no acknowledgement for `VOTE_MS`, because another member is about to take over. */
+  /**
+   * Stops acknowledging this primary's messages for `VOTE_MS`, because another member is about to
+   * take over its slots and could lack the newest writes.
+   */
   holdAcknowledgements(): void {
     this.#hold?.cancel()
     this.#hold = this.#clock.after(VOTE_MS, () => {
@@ -199,7 +210,10 @@ export class ReplicationReceiver {
     })
   }
 
-  /** Asks the primary for a heartbeat, which advances `upToDateAtMs` to the time of the request. */
+  /**
+   * Asks the primary for a heartbeat. When it arrives, the copies are known to be up to date as of
+   * the time of this request (`upToDateAtMs`).
+   */
   refresh(): void {
     const nowMs = this.#clock.cachedNow()
     if (nowMs - this.#refreshedMs < REFRESH_MS) return
@@ -232,8 +246,8 @@ export class ReplicationReceiver {
       try {
         this.#frames(reader, false)
       } catch (error) {
-        // The rest of the message was not applied, and sending it again would bring the same
-        // invalid bytes. So it counts as a gap in the stream.
+        // The rest of the message was not applied. Asking for the message again would only bring
+        // the same invalid bytes, so it is treated as lost, which is a gap in the stream.
         this.#events.gap(this)
         throw error
       }
@@ -290,13 +304,17 @@ export class ReplicationReceiver {
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
 
-  /** After `statusMayHaveChanged`, checks whether the status differs from the last reported one. */
+  /**
+   * Whether the status of the copies must be reported to the primary again. The status is compared
+   * with the last report only if `statusMayHaveChanged` was called since the last check.
+   */
   #hasNewStatus(): boolean {
     if (!this.#isStatusDoubted) return false
     this.#isStatusDoubted = false
     const reported = this.#reported
-    // After any new message the status is sent again, because the primary ignores a report that is
-    // older than its last frame about a slot.
+    // If a message has arrived since the last report, the status is sent again even if it is
+    // unchanged. That message may have changed the state of a slot, and the primary then ignores
+    // all earlier reports about the slot.
     if (reported?.epoch !== this.#epoch || reported.sequence !== this.#applied) return true
     const { complete, otherPrimary } = this.#events.statusFor(this)
     return !complete.equals(reported.status.complete) || !otherPrimary.equals(reported.status.otherPrimary)
@@ -356,7 +374,8 @@ export class ReplicationReceiver {
   #frame(type: number, body: ByteReader): void {
     switch (type) {
       case FrameType.Entry:
-        // `readAhead` takes every complete entry frame, so this one is truncated.
+        // Well-formed entry frames are handled in batches (`readAhead`) and never get here, so this
+        // frame is truncated.
         throw new MalformedError('an entry that ends too early')
       case FrameType.Delta: {
         const entry = decodeEntry(body, this.#entry)
@@ -411,7 +430,7 @@ export class ReplicationReceiver {
         this.#events.invalidated(decodeRule(body))
         break
       default:
-        // An unknown frame comes from a later version, and is skipped by its length.
+        // A frame of an unknown type comes from a newer version of Jackdaw, and is skipped.
         break
     }
   }

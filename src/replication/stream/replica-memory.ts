@@ -16,8 +16,9 @@ export interface MemoryReport {
   /** Whether the replica's store exceeds its memory limit. See `Store.isOverLimit`. */
   readonly isOverLimit: boolean
   /**
-   * When the previous access epoch of the replica's store began, in physical ms since 1970. The
-   * primary keeps its own epochs in step, so that both rank entries alike.
+   * When the previous access epoch of the replica's store began, in ms since 1970. Stores divide
+   * time into epochs to rank entries for eviction. The primary keeps its epochs in step with the
+   * replica's, so that both rank entries alike.
    */
   readonly previousEpochMs: number
 }
@@ -78,8 +79,9 @@ export class ReplicaMemory {
   }
 
   /**
-   * Records that the replica has acknowledged the frames up to `growth`, so that its reports
-   * include them.
+   * Called when the replica acknowledges a message. `growth` is the memory that all frames up to
+   * that message add. The replica's own reports include this memory from now on, so it is no longer
+   * subtracted from them.
    */
   acknowledged(growth: Growth): void {
     this.#acknowledged = growth

@@ -1,9 +1,9 @@
 /**
  * Replication sender: the stream from this member, as primary, to one process of a replica.
  *
- * The frames of one turn, up to 64 KiB, form a message with a sequence number. A message costs as
- * much as dozens of writes, so a busy stream collects frames for `COLLECT_MS`, unless somebody
- * waits.
+ * The frames of one turn, up to 64 KiB, form a message with a sequence number. Sending a message
+ * costs as much CPU time as dozens of writes, so a busy stream collects frames for `COLLECT_MS`,
+ * unless a caller waits for an acknowledgement.
  *
  * Messages are kept until they are acknowledged, so a stream continues after a short interruption.
  * If the backlog exceeds its limit, it is dropped, a new epoch begins, and the copies are compared
@@ -46,7 +46,10 @@ export const ReplicaState = {
   NotReplicated: 0,
   /** The replica receives every write but may lack earlier entries. */
   Streaming: 1,
-  /** The primary has sent its digest, and waits for the replica's verdict. */
+  /**
+   * The primary has sent its digest of the slot, and waits for the replica to report whether its
+   * copy is equal.
+   */
   Comparing: 2,
   SendingSnapshot: 3,
   /** The snapshot was sent. The replica has not reported yet that it is in sync. */
@@ -69,7 +72,10 @@ const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
   [ReplicaState.InSync]: [ReplicaState.Streaming],
 }
 
-/** The result of `spanMs` for a replica that is in sync, which has all writes, however old. */
+/**
+ * The time span that `spanMs` returns for a replica that is in sync. It is infinite, because such a
+ * replica has all writes, however old.
+ */
 export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
 
 /**
@@ -79,15 +85,19 @@ export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
  */
 type Arrival = 'held' | 'gone' | 'void'
 
-/** The `slot` of a waiter that no change of a slot's owner can end. */
+/**
+ * A special value for `AckWaiter.slot`: the wait is not tied to one slot, so it does not fail when
+ * this member loses a slot.
+ */
 const ALL_SLOTS = -1
 
 /** A caller that waits until the replica has acknowledged the message `sequence`. */
 interface AckWaiter {
   readonly sequence: number
   /**
-   * The slot of the write. `ALL_SLOTS` if the wait is for no single slot, or the slot was
-   * transferred since.
+   * The slot of the awaited write. The wait fails if this member loses that slot. The value is
+   * `ALL_SLOTS` if the wait is not for one slot, or if the slot was handed over in a planned
+   * transfer.
    */
   slot: number
   readonly done: (arrival: Arrival) => void
@@ -114,13 +124,13 @@ export interface SenderEvents {
   reset(sender: ReplicationSender): void
   /** Called when the replica reports that it follows another primary for some slots. */
   followsOtherPrimary(sender: ReplicationSender): void
-  /** Called when the replica's member begins or ceases to observe this member's key changes. */
+  /** Called when the replica starts or stops asking for reports of this member's key changes. */
   observerChanged(sender: ReplicationSender): void
   /** Called when the replica is short of memory, and asks this primary to evict `bytes`. */
   evictionRequested(sender: ReplicationSender, bytes: number): void
   /**
-   * Called with the start of the replica's previous access epoch. See
-   * `MemoryReport.previousEpochMs`.
+   * Called when the replica reports when its previous access epoch began. Stores use these epochs
+   * to rank entries for eviction. See `MemoryReport.previousEpochMs`.
    */
   epochReported(previousMs: number): void
   /** Called when the replica reports that it has served a read of the key `buffer[start, end)`. */
@@ -159,11 +169,14 @@ export class ReplicationSender {
   /** The callers that wait for an acknowledgement, in ascending order of their sequence numbers. */
   readonly #ackWaiters = new Set<AckWaiter>()
   /**
-   * The keys, as latin1, whose whole entry was sent to a copy that is not in sync. Their later
-   * writes can be deltas.
+   * The keys, as latin1 strings, whose whole entry was sent while the replica was not in sync. The
+   * replica has these entries now, so later writes to them can be sent as deltas.
    */
   readonly #sentWhole = new Set<string>()
-  /** The slots that this member no longer owns, and whose waiters have yet to be rejected. */
+  /**
+   * The slots that this member has just lost. Callers that wait for an acknowledgement of a write
+   * to one of these slots have yet to be told that the write failed.
+   */
   #lost: SlotSet | null = null
   #link: PeerLink | null = null
   /** Whether the replica has reported on this connection where the stream must continue. */
@@ -184,7 +197,8 @@ export class ReplicationSender {
   isObserver = false
   readonly memory = new ReplicaMemory()
   /**
-   * Whether the replica's member is stopping. `Replicas` sets this when it adds the replacements.
+   * Whether the replica is shutting down. `Replicas` sets this flag when it adds the members that
+   * replace the replica.
    */
   isLeaving = false
   /**
@@ -249,8 +263,9 @@ export class ReplicationSender {
   }
 
   /**
-   * The bytes that the replica can store without an eviction. `Infinity` for a silent replica,
-   * because a substitute gets its writes.
+   * The bytes that the replica can store without an eviction. `Infinity` while the replica does not
+   * respond, so that its outdated report causes no evictions. A substitute receives the writes in
+   * that time.
    */
   get freeBytes(): number {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.freeBytes
@@ -266,16 +281,18 @@ export class ReplicationSender {
   }
 
   /**
-   * By how many ms the heartbeat period of this stream exceeds `BEAT_MS`. An idle replica has
-   * nothing to acknowledge in that time, so it does not count as silence.
+   * How much longer than `BEAT_MS` the heartbeat period of this stream is, in ms. An idle replica
+   * has nothing to acknowledge between heartbeats, so this extra time does not count as silence of
+   * the replica.
    */
   get quietMs(): number {
     return this.isObserver ? 0 : this.quietBeatMs - BEAT_MS
   }
 
   /**
-   * When the replica's silence began, in monotonic ms: at its last acknowledgement, or later if it
-   * had nothing to acknowledge. `-Infinity` before its first acknowledgement.
+   * The time from which the replica counts as silent, in monotonic ms. That is the time of its last
+   * acknowledgement, or somewhat later if it had nothing to acknowledge then. `-Infinity` before
+   * its first acknowledgement.
    */
   get heardMs(): number {
     const askedMs = Math.max(this.lastAckMs, this.#waiting[0]?.sinceMs ?? Number.POSITIVE_INFINITY)
@@ -283,7 +300,8 @@ export class ReplicationSender {
   }
 
   /**
-   * For how long the replica has been silent, in ms. Counts at most from the start of the stream.
+   * For how long the replica has been silent, in ms. A replica that has never responded counts as
+   * silent since the stream began.
    */
   silentMs(nowMs: number): number {
     return Math.max(0, nowMs - Math.max(this.heardMs, this.#beganMs))
@@ -317,7 +335,10 @@ export class ReplicationSender {
     return this.#link !== null && this.#resumed
   }
 
-  /** Whether an acknowledgement can be expected: the stream is open, or its member is new. */
+  /**
+   * Whether an acknowledgement can be expected from the replica: the stream is open, or the replica
+   * has only just joined and is still connecting.
+   */
   get isReachable(): boolean {
     if (this.isOpen) return true
     return this.lastAckMs === Number.NEGATIVE_INFINITY && this.silentMs(this.#clock.now()) < SILENT_MS
@@ -330,8 +351,9 @@ export class ReplicationSender {
   readonly #stateRangeEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
 
   /**
-   * Returns the end of the range of slots from `from` that have the same `state`, `sinceMs`,
-   * `compareAtMs` and `hasReadStateFrame`.
+   * Returns the end of a range of slots that begins at `from`, and in which all slots have the same
+   * `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. The end is exclusive, and at most
+   * `to`.
    */
   readonly rangeEnd: RangeEnd = (from, to) => {
     const end = this.#stateRangeEnd(from, this.sinceMs.rangeEnd(from, to))
@@ -361,8 +383,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Whether the replica should have the previous version of the entry, so that a delta is enough. A
-   * copy that is not in sync may lack it, so it gets the whole entry the first time.
+   * Whether the replica is expected to have the previous version of the entry, so that sending a
+   * delta is enough. A replica that is not in sync may lack that version, so the first write of
+   * each key is sent whole.
    */
   hasPrevious({ key, keyStart, keyEnd }: Entry, slot: number): boolean {
     if (this.#states[slot] === ReplicaState.InSync) return true
@@ -372,7 +395,10 @@ export class ReplicationSender {
     return false
   }
 
-  /** For how long the replica has been sent every write of the slot, in ms. 0 if it gets none. */
+  /**
+   * For how long the replica has been sent every write of the slot, in ms. Infinite if the replica
+   * is in sync, and 0 if it does not replicate the slot.
+   */
   spanMs(slot: number, nowMs: number): number {
     if (this.#states[slot] === ReplicaState.InSync) return IN_SYNC_SPAN_MS
     return this.#states[slot] === ReplicaState.NotReplicated ? 0 : nowMs - this.#followedMs.get(slot)
@@ -393,16 +419,20 @@ export class ReplicationSender {
     if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.fill(failed + 1, slot, slot + 1)
   }
 
-  /** When a slot in state `ReplicaState.Streaming` is to be compared, in monotonic ms. */
+  /**
+   * When the replica's copy of a slot in the state `Streaming` is next compared with the primary's
+   * copy, in monotonic ms. The delay grows with each failed snapshot.
+   */
   compareAtMs(slot: number): number {
     const failed = this.#failedSnapshots.get(slot)
     return this.sinceMs.get(slot) + (failed === 0 ? SETTLE_MS : SNAPSHOT_RETRY_MS * 2 ** (failed - 1))
   }
 
   /**
-   * Stops streaming a slot that this member no longer owns. Writes that wait for an acknowledgement
-   * then fail, even if the replica has them, unless the slot was transferred (`keepWaiters`). O(1),
-   * because their waiters are rejected later, before the next acknowledgement counts.
+   * Stops streaming a slot that this member no longer owns. Writes to the slot that still wait for
+   * an acknowledgement will fail, even if the replica has them, except after a planned transfer
+   * (`keepWaiters`). To keep this call O(1), those writes are failed later, before the next
+   * acknowledgement is processed.
    */
   stopReplicating(slot: number): void {
     this.setState(slot, ReplicaState.NotReplicated)
@@ -433,7 +463,10 @@ export class ReplicationSender {
     return this.#states[slot] === ReplicaState.InSync && this.isInTime(nowMs)
   }
 
-  /** Whether the replica has acknowledged everything older than one second. */
+  /**
+   * Whether the replica keeps up with the stream: it was heard within `IN_SYNC_MS`, and has
+   * acknowledged all messages that are older than that.
+   */
   isInTime(nowMs: number): boolean {
     if (nowMs - this.heardMs >= IN_SYNC_MS) return false
     const [oldest] = this.#waiting
@@ -469,8 +502,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Keeps the waiters of slots that are being transferred. Their writes reach the replica before
-   * the transfer record, so their acknowledgements stay valid.
+   * Called before slots are transferred to another member. Writes to these slots keep waiting for
+   * their acknowledgement instead of failing. They reach the replica before the transfer record, so
+   * the acknowledgement is still valid.
    */
   keepWaiters(slots: SlotSet): void {
     for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = ALL_SLOTS
@@ -484,7 +518,10 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
-  /** Adds a write to the next message. Like `write`, but without a closure. */
+  /**
+   * Adds a written entry to the next message. Unlike `write`, this needs no callback, which saves
+   * an allocation.
+   */
   writeEntry(entry: Entry): void {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
@@ -492,7 +529,10 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
-  /** Adds a removal to the next message. Like `write`, but without a closure. */
+  /**
+   * Adds the removal of an entry to the next message. Unlike `write`, this needs no callback, which
+   * saves an allocation.
+   */
   writeDrop(entry: Entry, isConflict: boolean): void {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
@@ -517,7 +557,8 @@ export class ReplicationSender {
     if (this.#closed) return
     this.#frames.change(entry, event)
     this.#flushSoon()
-    // The change is not delayed further, because a blocked client may wait for it.
+    // Send the message at the end of this turn even on a busy stream, because a client in a
+    // blocking command may be waiting for this change.
     this.#flushAtEndOfTurn()
   }
 
@@ -571,8 +612,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Sends a heartbeat with a stamp, which advances the position of the replica's copies. Pending
-   * frames are sent first, because the stamp covers them.
+   * Sends a heartbeat. Its stamp tells the replica that it has all writes below that stamp, so
+   * pending frames are sent first.
    */
   sendHeartbeat(): void {
     const sentBefore = this.#sentSequence
@@ -581,8 +622,8 @@ export class ReplicationSender {
     // If the flush has just sent the latest message, that message serves as the heartbeat.
     if (this.#sentSequence > sentBefore && this.#sentSequence === last) return
     if (!this.isOpen) return
-    // A stream without messages needs no new stamp. This matters for a new member, which may not
-    // create stamps until its clock has settled.
+    // If the stream has had no message yet, the heartbeat reuses the current stamp. A member that
+    // has just started may not create new stamps until its clock has settled.
     const stamp = last === 0 ? this.#hybrid.current() : this.#hybrid.next()
     this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#progress()))
   }
@@ -614,8 +655,8 @@ export class ReplicationSender {
       this.#inFlightBytes = 0
     }
     this.#rejectLost()
-    // The status is handled before waiters are released, because the acknowledgement of a replica
-    // that follows another primary confirms no write.
+    // The replica's status is handled before the waiting writes are confirmed. If the status says
+    // that the replica follows another primary, this acknowledgement must not confirm them.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
     for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
     for (const slot of ack.declined ?? [])
@@ -632,7 +673,8 @@ export class ReplicationSender {
     if (ack.observes !== this.isObserver) {
       this.isObserver = ack.observes === true
       this.#events.observerChanged(this)
-      // A new observer waits for the heartbeat that confirms that changes are now reported.
+      // A replica that has just asked for key changes waits for a message that confirms that they
+      // are now reported, so a heartbeat is sent at once.
       this.sendHeartbeat()
     } else if (ack.wantsHeartbeat) this.sendHeartbeat()
   }
@@ -660,7 +702,8 @@ export class ReplicationSender {
     for (const waiter of this.#ackWaiters) {
       if (waiter.sequence > this.#ackedSequence) break
       this.#ackWaiters.delete(waiter)
-      // The replica may have read the write without storing it.
+      // If the replica has reported that it could not store writes of this slot, its
+      // acknowledgement does not confirm the write.
       waiter.done(refused?.has(waiter.slot) === true ? 'void' : 'held')
     }
   }
@@ -692,8 +735,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Selects the slots for which a report is current: the replica had read their last state frame
-   * when it acknowledged `sequence`.
+   * Selects the slots for which the replica's status report is up to date. The report was sent
+   * after the message `sequence`, so it is outdated for slots whose state a later message changes.
    */
   #reported(slots: SlotSet, sequence: number): SlotSet {
     return filterRanges(slots, this.rangeEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)
@@ -712,8 +755,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Schedules the pending frames for sending: at once from `FLUSH_BYTES` on, at the end of the turn
-   * on an idle stream, and after `COLLECT_MS` on a busy one.
+   * Schedules the sending of the pending frames. If they amount to `FLUSH_BYTES`, they are sent at
+   * once. Otherwise an idle stream sends them at the end of the turn, and a busy stream after
+   * `COLLECT_MS`.
    */
   #flushSoon(): void {
     if (this.#collectingSinceMs === null) {

@@ -27,8 +27,8 @@ export class SlotNumbers {
   }
 
   /**
-   * Returns the end of the range of slots from `from` that have the same number. A range ends at
-   * the end of its page at the latest.
+   * Returns the first slot after `from` that has a different number, or `to`. The search stops at
+   * the end of the page of `from`, so the result may also be the first slot of the next page.
    */
   rangeEnd(from: number, to: number): number {
     const start = from - (from % PAGE_SLOTS)

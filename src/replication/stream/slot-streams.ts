@@ -24,13 +24,13 @@ export class SlotStreams {
   /** By slot: the position of the copy while no stream of its primary updates it. */
   readonly #endedAt: Stamp[] = new Array(SLOT_COUNT).fill(ZERO_STAMP)
   /**
-   * By slot: the stamp time at which its stream began to cover it. Later entries came as streamed
-   * writes.
+   * By slot: the stamp time at which its current replication stream began to update it. Entries
+   * with a later stamp arrived as new writes, not in a snapshot.
    */
   readonly #streamedFromStampMs = new Float64Array(SLOT_COUNT)
   /**
-   * By slot: when a transfer last put the copy in sync, in monotonic ms. This counts as hearing
-   * from the new owner until its stream begins.
+   * By slot: when an ownership transfer last put this member's copy in sync, in monotonic ms. Until
+   * the new owner's stream begins, this time counts as the last contact with the new owner.
    */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
@@ -41,8 +41,8 @@ export class SlotStreams {
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
     if (this.last(slot) !== stream) this.#streamedFromStampMs[slot] = stream.position.ms
     this.#streams[slot] = stream
-    // After a transfer record, the old stream goes on without updating the copy, so the copy's
-    // position stays at this message.
+    // If `term` comes from a transfer to another member, this stream will carry no more writes for
+    // the slot. The copy's position then stays at the stamp of the current message.
     this.#endedAt[slot] = stream.messageStamp
     this.#context.table.copyFollows(slot, term)
   }
@@ -70,12 +70,15 @@ export class SlotStreams {
     this.last(slot)?.decline(SlotSet.of([slot]))
   }
 
-  /** Detaches the slot from its stream, and fixes the position of its copy. */
+  /**
+   * Detaches the slot from its replication stream. The position of the copy no longer advances, and
+   * stays at `position`.
+   */
   end(slot: number, position: Stamp = this.#position(slot)): void {
     this.#streams[slot] = null
     this.#endedAt[slot] = position
-    // The change is recorded on disk, or a restart would derive the copy's position from later
-    // entries of the stream.
+    // The final position must be recorded on disk. Otherwise a restart would derive the copy's
+    // position from later entries that the stream has delivered for other slots.
     this.#context.table.changedCopies.add(slot)
   }
 
@@ -87,7 +90,10 @@ export class SlotStreams {
     return { term, position, isComplete: table.isCopyComplete(slot), isRestored: table.restored.has(slot) }
   }
 
-  /** The stream that covers the slot, perhaps under an earlier term. */
+  /**
+   * Returns the replication stream that the slot is attached to, or `null`. Unlike `of`, this may
+   * be the stream of a former owner.
+   */
   last(slot: number): ReplicationReceiver | null {
     return this.#streams[slot] ?? null
   }
@@ -101,7 +107,10 @@ export class SlotStreams {
     return this.last(slot) === stream && sameTerm(table.copyTerm(slot), term) && sameTerm(table.term(slot), term)
   }
 
-  /** The stream of the slot's owner, if it covers the slot under the present term. */
+  /**
+   * Returns the replication stream of the slot's owner, if that stream updates this member's copy
+   * under the current term. Otherwise returns `null`.
+   */
   of(slot: number): ReplicationReceiver | null {
     const stream = this.last(slot)
     const term = this.#context.table.term(slot)
@@ -109,8 +118,8 @@ export class SlotStreams {
   }
 
   /**
-   * Returns the end of the range of slots from `from` that have the same term, role, copy, stream
-   * and time of transfer.
+   * Returns the first slot after `from` that differs from it in its term, role, copy, stream or
+   * time of the last transfer. Returns `to` if there is none before `to`.
    */
   rangeEnd(from: number, to: number): number {
     const { table } = this.#context
