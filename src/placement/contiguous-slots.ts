@@ -6,8 +6,8 @@
  * before it, down to the previous point. The names of the next points follow in preference order,
  * which ring.ts collects.
  *
- * Hashed points give uneven shares. So the fullest name loses its last point, again and again,
- * until no name exceeds `MAX_SHARE`. A change of names therefore moves few slots between the
+ * Hashed points give uneven shares. So the name with the most slots repeatedly loses its last
+ * point, until no name exceeds `MAX_SHARE`. A change of names therefore moves few slots between the
  * others. docs/decisions/0026-contiguous-slots.md has the figures.
  */
 import HashRing from 'hashring'
@@ -49,8 +49,8 @@ export function contiguousRanges(hashes: readonly Hashes[]): Ranges {
 export function hashesOf(name: string): Hashes {
   let hashes = hashesByName.get(name)
   if (hashes === undefined) {
-    // hashring treats a trailing `:digits` as a port and removes the default one. A slash prevents
-    // this.
+    // The `hashring` package treats a trailing `:digits` as a port, and removes it if it is the
+    // default port. A trailing slash makes it hash the name unchanged.
     const server = `${name}/`
     hashes = new HashRing({ [server]: { vnodes: DIGESTS_PER_NAME } }).points()[server] as number[]
     if (hashesByName.size >= MAX_CACHED_NAMES) hashesByName.clear()
@@ -60,8 +60,8 @@ export function hashesOf(name: string): Hashes {
 }
 
 /**
- * The ring points as a circular list, and the number of slots of each name. Removing a point
- * recounts only its neighbours.
+ * The points of the hash ring as a circular linked list, with the number of slots that each member
+ * name gets. When a point is removed, only the slots of its neighbours are counted again.
  */
 class Points {
   // For each point: the index of its name, its slot, and its two neighbours on the ring.
@@ -110,7 +110,10 @@ class Points {
     for (let point = 0; point < count; point++) this.#recount(point)
   }
 
-  /** Removes points until no name has too many slots, or the fullest name has only one point. */
+  /**
+   * Evens out the shares of slots by removing ring points from the name with the most slots. Stops
+   * when no name exceeds `MAX_SHARE`, or when that name has only one point left.
+   */
   balance(): void {
     const names = this.#pointsOf.length
     const most = (MAX_SHARE * SLOT_COUNT) / names
@@ -125,7 +128,8 @@ class Points {
 
   ranges(): Ranges {
     const nameOf = new Uint16Array(this.#pointsOf.reduce((sum, { length }) => sum + length, 0))
-    // The slots after the last point wrap around to point 0, so they keep the initial value.
+    // The slots after the last ring point wrap around to point 0. The array is initialized with
+    // zeros, so the loop need not set them.
     const pointOf = new Uint32Array(SLOT_COUNT)
     let point = Math.min(...this.#pointsOf.map(([first]) => first as number))
     let slot = 0
@@ -137,8 +141,8 @@ class Points {
   }
 
   /**
-   * The load of a name: the number of slots for which it comes first, or half the number for which
-   * it is one of the first two, whichever is larger.
+   * The load of a member name, in slots. It is the larger of two numbers: the slots in which the
+   * name is first in preference order, and half of the slots in which it is first or second.
    */
   #load(name: number): number {
     const first = this.#asFirst[name] as number
@@ -152,8 +156,9 @@ class Points {
     this.#next[previous] = next
     this.#previous[next] = previous
     this.#recount(next)
-    // Consecutive points of one name share their second name, so all of them before the removed
-    // point are recounted.
+    // Consecutive points of one name all have the same second choice: the next different name on
+    // the ring. The removal may have changed that choice, so all such points before the removed one
+    // are counted again.
     for (let other = previous; this.#name[other] === this.#name[previous]; other = this.#previous[other] as number)
       this.#recount(other)
   }

@@ -1,9 +1,9 @@
 /** All tunable numbers of placement. */
 
 /**
- * How long an absent member stays on the ring, in ms. Its slots have one copy less in this time,
- * and a second crash may lose entries. A pod in a rolling update is back after about 15 s. Higher:
- * longer with one copy less. Lower: rolling updates copy everything twice.
+ * How long an absent member stays on the hash ring, in ms. In this time its slots have one copy
+ * fewer, and a second crash may lose entries. A pod in a rolling update is back after about 15 s.
+ * Higher: a missing copy is replaced later. Lower: rolling updates copy all data twice.
  */
 export const REJOIN_GRACE_MS = 20_000
 
@@ -15,9 +15,9 @@ export const REJOIN_GRACE_MS = 20_000
 export const DIGESTS_PER_NAME = 25
 
 /**
- * The largest share of slots that a member may have, relative to the mean. The limit applies to its
- * slots as primary, and to those for which it is one of the first two members. Higher: less even
- * shares. Lower: more slots move between old members when a new one joins. A change needs a new
- * feature level.
+ * The largest share of slots that a member may have, relative to the mean. The limit applies both
+ * to the slots in which the member is first in preference order, and to those in which it is first
+ * or second. Higher: less even shares. Lower: more slots move between old members when a new one
+ * joins. A change needs a new feature level.
  */
 export const MAX_SHARE = 1.1

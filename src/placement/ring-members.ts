@@ -4,8 +4,8 @@
  *
  * An absent name stays for `REJOIN_GRACE_MS`. It is removed at once if it was decommissioned, if
  * Kubernetes no longer expects it, or if a member with a new name appears, as for containers
- * without fixed names. A member that crashes again soon after its return gets only the rest of the
- * first period.
+ * without fixed names. A member that crashes again soon after its return stays only for the rest of
+ * its first grace period.
  *
  * After that period, a crashed or unreachable member counts as `missing` until it returns or is
  * confirmed gone. Its slots are assigned to others, but it still counts for the quorum. Callers
@@ -24,8 +24,8 @@ export class RingMembers {
   /** For each absent member: when it is removed from the ring, in monotonic ms. */
   readonly #absentUntilMs = new Map<string, number>()
   /**
-   * For each member that has crashed: when its grace period ends. The time is kept for a while, so
-   * that a second crash does not start a new period.
+   * For each member that has crashed: until when it may stay on the ring, in monotonic ms. The
+   * entry is kept for a while after that, so that a second crash does not start a new grace period.
    */
   readonly #crashUntilMs = new Map<string, number>()
   /** The absent members that crashed or became unreachable, oldest first. */
@@ -42,8 +42,8 @@ export class RingMembers {
   }
 
   /**
-   * Records a live member. A decommissioned one (`forGood`) leaves the ring although it still runs
-   * to transfer its slots.
+   * Records that a member is alive. `forGood` means that the member is being decommissioned. Such a
+   * member is taken off the ring, although it still runs to transfer its slots.
    */
   memberUp(name: string, forGood: boolean): void {
     const isKnown = this.#present.has(name) || this.#absentUntilMs.delete(name)

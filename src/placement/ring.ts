@@ -1,9 +1,10 @@
 /**
  * The hash ring: the preference order of all members for each slot.
  *
- * The order of a slot is that of the names on the points after it (contiguous-slots.ts). No order
- * is computed before it is read: members that start together see many sets of names and use few.
- * Most callers read only the first names of a slot, so only those are kept.
+ * A slot's preference order is the order in which the members' names appear on the ring, clockwise
+ * from the slot (contiguous-slots.ts). Orders are computed lazily, because members that start
+ * together create many rings and use few of them. Most callers read only the first names of a slot,
+ * so only those are kept.
  *
  * Equal names and zones give an equal ring on every member. With zones, the order is spread over
  * them (zone-order.ts).
@@ -13,7 +14,10 @@ import { sameNumberUntil } from '../model/slot-ranges.ts'
 import { contiguousRanges, type Hashes, hashesOf, type Ranges } from './contiguous-slots.ts'
 import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 
-/** Number of rings to cache. A member that returns needs the old ring again. */
+/**
+ * Number of hash rings to cache. When an absent member returns, the ring from before its absence is
+ * needed again.
+ */
 const MAX_CACHED_RINGS = 64
 /** Number of leading names in the preference order that are cached for each range of slots. */
 const KEPT_RANKS = 4
@@ -66,16 +70,16 @@ export class Ring {
   }
 
   /**
-   * Returns the end of the range of slots from `from` that have the same preference order, at most
-   * `to`.
+   * Returns the first slot after `from` that has a different preference order, or `to` if there is
+   * none before `to`.
    */
   rangeEnd(from: number, to: number): number {
     return this.names.length === 0 ? to : sameNumberUntil(this.#orders.ranges.pointOf, from, to)
   }
 
   /**
-   * The rank of a name in the slot's order, or `names.length` if it is not on the ring. Looks only
-   * at the ranks below `limit`, and returns `limit` if the name has none of them.
+   * Returns the position of a name in the slot's preference order, from 0. Only the first `limit`
+   * positions are searched, by default all. Returns `limit` if the name is not among them.
    */
   rank(slot: number, name: string, limit: number = this.names.length): number {
     for (let rank = 0; rank < limit; rank++) if (this.at(slot, rank) === name) return rank
@@ -105,12 +109,16 @@ export class Ring {
   }
 }
 
-/** The preference orders of all ranges, computed on demand, as indexes into the names. */
+/**
+ * The preference order of the members for each range of slots, computed on demand. A member is
+ * represented by its index in `Ring.names`.
+ */
 class Orders {
   readonly ranges: Ranges
   readonly #zoneRanks: ZoneRanks | null
   /**
-   * The cached first names of each range, indexed by point and rank. -1 until they are first read.
+   * A cache of the first `KEPT_RANKS` members in the preference order of each range of slots. The
+   * index is `point * KEPT_RANKS + rank`. An element is -1 until it is first read.
    */
   readonly #kept: Int16Array
   /**

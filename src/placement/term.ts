@@ -14,22 +14,23 @@ interface Process {
 }
 
 /**
- * The sequence of writes that a failover begins, like the replication ID of Redis. A transfer
- * continues it. The stamp and `founder` are those of its first term.
+ * A history is the sequence of writes to a slot that begins with a failover, like a replication ID
+ * in Redis. A planned transfer of the slot continues the history. The stamp and `founder` are the
+ * stamp and the owner of the history's first term.
  */
 export interface History extends Stamp {
   readonly founder: string
   /** The primary whose copy the history began with. `null` if it began empty. */
   readonly source: Process | null
   /**
-   * The position of the copy that the history began with. Later writes of `source` are not part of
-   * this history.
+   * The replication position of the copy that the history began with. Writes that the former
+   * primary (`source`) made after this position are not part of the history.
    */
   readonly fork: Stamp
   /**
-   * A copy with a term of a higher rank replaces this history if its position is well beyond this
-   * stamp time. This is the time of the fork, or for a provisional history that of its last
-   * complete copy.
+   * The stamp time up to which this history includes the writes of earlier primaries. A copy with a
+   * higher-ranked term replaces this history if it has writes from well after this time. It is the
+   * time of the fork, or for a provisional history the position of the last complete copy.
    */
   readonly baseStampMs: number
   /** The `quorumStampMsOf` of the term whose copy the history began with. 0 if it began empty. */
@@ -39,15 +40,16 @@ export interface History extends Stamp {
 export interface Term extends Stamp {
   readonly name: string
   /**
-   * The generation of the process that took the slot. A restarted member has a new one, so it owns
-   * nothing.
+   * The generation of the process that took the slot. A member gets a new generation when it
+   * restarts, so it does not inherit the slots of its earlier process.
    */
   readonly generation: number
   /** Whether the member saw a majority of the expected members when it took the term. */
   readonly hasQuorum: boolean
   /**
-   * Whether the term was taken while an absent member may have had a better copy of entries that
-   * may not be evicted. Such a term loses against all others.
+   * Whether the term was taken while an absent member may have had a better copy of the slot, with
+   * entries that the eviction policy protects. A provisional term loses against every term that is
+   * not provisional.
    */
   readonly isProvisional: boolean
   readonly history: History
@@ -68,9 +70,9 @@ export function compareTerms(a: Term | null, b: Term | null): number {
 }
 
 /**
- * A provisional term ranks below all others. Then the term that goes back to the later failover by
- * a majority ranks higher: if a majority shrinks to a minority, it must still beat the primary that
- * it has replaced. Then a quorum term ranks above a minority term.
+ * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A provisional
+ * term ranks below all others. Apart from that, a term taken with a quorum ranks above a term taken
+ * in a minority.
  */
 export function compareRanks(a: Term, b: Term): number {
   return (
@@ -86,8 +88,9 @@ export function quorumStampMsOf({ hasQuorum, history }: Term): number {
 }
 
 /**
- * Positive if `a` is later than `b`. The start of the history is compared first, because a transfer
- * on the smaller side of a partition must not overtake the failover of the majority.
+ * Returns a positive number if the term `a` is later than `b`. The starts of their histories are
+ * compared first. Otherwise a slot transfer on the smaller side of a partition would count as later
+ * than the majority's failover.
  */
 export function compareAges(a: Term, b: Term): number {
   const [one, other] = [a.history.founder, b.history.founder]
@@ -103,9 +106,9 @@ export function sameTerm(a: Term | null, b: Term | null): boolean {
 }
 
 /**
- * Limits for the cache of recently used terms, by the ms of their stamp. Decoding returns the
- * cached object, because thousands of slots share a term and identical objects compare faster. A
- * large cluster has thousands of terms.
+ * Limits for the cache of recently used terms, which is keyed by the millisecond of a term's stamp.
+ * Decoding returns the cached object, because thousands of slots share a term and identical objects
+ * compare faster. A large cluster has thousands of terms.
  */
 const MAX_RECENT_TIMES = 4096
 const MAX_TERMS_OF_A_TIME = 64
@@ -152,8 +155,8 @@ export function decodeTerm(reader: ByteReader): Term {
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }
-  // Two members that transfer slots in the same millisecond can create equal terms, so a cached
-  // term must also have the same origin.
+  // Two members that transfer slots in the same millisecond can create terms that compare as equal.
+  // So a cached term is reused only if it also has the same former owner and the same history.
   const hasSameSource = (other: Term): boolean =>
     other.from?.name === from?.name && other.from?.generation === from?.generation && sameHistory(other, term)
   const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))

@@ -23,8 +23,8 @@ export interface ViewInput {
   /** Names on the ring that are confirmed gone: deleted pods, and members that left. */
   readonly confirmedGone: Iterable<string>
   /**
-   * Names that were removed from the ring after a long absence, and may be on the other side of a
-   * partition. Default: none.
+   * The members that were removed from the hash ring after a long absence, and may be running on
+   * the other side of a partition. Default: none.
    */
   readonly missing?: Iterable<string>
   /** Names that were removed from the ring and are expected to return. Default: none. */
@@ -34,15 +34,18 @@ export interface ViewInput {
    * Default: none.
    */
   readonly expected?: Iterable<string>
-  /** Whether Kubernetes has scaled a member down, so that `quorum` ignores it. Default: never. */
+  /**
+   * Whether Kubernetes has removed the member in a scale-down. Such a member does not count when
+   * the majority is computed. Default: false for all members.
+   */
   readonly isScaledDown?: (name: string) => boolean
   /** The number of copies of a slot in addition to its primary. */
   readonly replicas: number
   /** Returns the last known zone of a member, or an empty string. Default: no zones. */
   readonly zoneOf?: (name: string) => string
   /**
-   * Number of members that run according to discovery. It can include the unknown replacement of a
-   * member that is gone.
+   * The number of members that are running according to discovery. This can include a new process
+   * that replaces a member that is gone, and that gossip does not know yet.
    */
   readonly runningCount?: number
 }
@@ -50,9 +53,9 @@ export interface ViewInput {
 const NOBODY: ReadonlySet<string> = new Set()
 
 /**
- * How many of the members this one sees. With `most`, it sees more than half of the expected
- * members, and takes quorum terms. With `few`, it sees less than half of those that it has met, and
- * its failovers wait, because a majority may exist elsewhere. `half` is anything in between.
+ * How large a part of the cluster the local member sees. `most`: more than half of the expected
+ * members, so it takes quorum terms. `few`: less than half of the members that it has met, so its
+ * failovers wait, because a majority may exist elsewhere. `half`: anything in between.
  */
 export type Quorum = 'most' | 'half' | 'few'
 
@@ -79,7 +82,8 @@ export class ClusterView {
     this.replicas = input.replicas
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)
-    // Missing members count, so that a minority does not become a majority by waiting.
+    // Members that have been missing for long still count towards the size of the cluster.
+    // Otherwise the minority side of a partition would become a majority just by waiting.
     const met = new Set([...this.ring.names, ...(input.missing ?? [])].filter((name) => !input.isScaledDown?.(name)))
     const { counted, present } = this.#count(met)
     const all = this.#count(new Set([...met, ...(input.expected ?? [])]))
@@ -93,7 +97,7 @@ export class ClusterView {
     return this.#present.values()
   }
 
-  /** Whether this process of a member is live. */
+  /** Whether the process with this member name and generation is live. */
   isPresent(name: string, generation: number): boolean {
     return this.#present.get(name)?.generation === generation
   }

@@ -1,19 +1,20 @@
 /**
  * Zone order: reorders the members of a slot so that its copies are in different zones.
  *
- * Names are sorted by the number of names of their own zone before them. Names with the same number
- * keep their order. The first name of each zone therefore comes before the second name of any zone.
- * The first name stays the first, so zones do not move any primary.
+ * The new order has the first name of every zone, then the second name of every zone, and so on.
+ * Within each of these rounds, the names keep their order on the ring. The very first name stays
+ * the first, so zones do not move any primary.
  *
  * A name without a zone counts as a zone of its own. If zones are configured on a running cluster
  * member by member, this moves the fewest copies.
  *
- * A new name moves only the copies that it takes over.
+ * When a member joins, only the copies that it takes over are moved.
  */
 
 /**
- * The zone of each name, as a number. `null` if zones do not change the order: all names have the
- * same zone, none, or a different one each.
+ * The zone of each member name, as a number. `null` if zones cannot change the preference order,
+ * because all members are in the same zone, no member has a zone, or each member is in a different
+ * zone.
  */
 export type ZoneNumbers = readonly number[] | null
 
@@ -34,15 +35,21 @@ export function numberZones(names: readonly string[], zoneOf: (name: string) => 
   return next <= 1 || next === names.length ? null : all
 }
 
-/** Gives the names of one slot their ranks, one name at a time, so that a caller can stop early. */
+/**
+ * Computes the position (rank) of each member in a slot's zone-aware preference order. It takes the
+ * members one at a time in ring order, so that a caller can stop early.
+ */
 export class ZoneRanks {
   readonly #zones: readonly number[]
   /**
-   * The first rank of each round. Round r has the names that have r names of their own zone before
-   * them.
+   * Ranks are assigned in rounds: round 0 has the first member of every zone, round 1 the second
+   * member of every zone, and so on. This array has the lowest rank of each round.
    */
   readonly #firstRanks: number[] = [0]
-  /** The next free rank of each round. */
+  /**
+   * The next unassigned rank of each round. Round 0 ranks the first member of every zone, round 1
+   * the second member, and so on.
+   */
   readonly #nextRanks: number[] = []
   /** For each zone: how many of its names have got a rank so far. */
   readonly #seen: Uint16Array
