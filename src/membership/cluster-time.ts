@@ -9,8 +9,9 @@
  * A new member uses its wall clock and creates no stamps until its clock has settled:
  *
  * - If other members have settled, it takes the median of their clocks.
- * - If all members are new, it takes the median of all clocks as soon as most agree with it.
- * - If no other member is known or reports its clock, it keeps its wall clock.
+ * - If all members are new, it takes the median of all clocks as soon as most clocks agree with
+ *   that median.
+ * - If it knows no other member, or none reports its clock, it keeps its wall clock.
  *
  * A settled member follows its wall clock while the wall clocks of most members agree with it. If
  * all machines change their time, it follows. If only one machine does, it does not. If most
@@ -52,19 +53,19 @@ export interface ClockReading {
   /** Number of other live members. */
   readonly live: number
   /**
-   * Number of other known members, including dead ones, so that an isolated member does not become
-   * a majority.
+   * The number of other known members, including dead ones. The dead ones count so that an isolated
+   * member does not take its own clock for the majority.
    */
   readonly known: number
-  /** Whether this member has met another one. */
+  /** Whether this member has been in contact with any other member. */
   readonly met: boolean
   /** Whether this member may start without meeting another one. */
   readonly alone: boolean
 }
 
 /**
- * A decision about the time, for the log. `byMs` is how far the time was changed, or would have
- * been.
+ * A decision about this member's time, to be logged. `byMs` is the size of the adjustment, or of
+ * the rejected adjustment if `kind` is `refused`.
  */
 export interface ClockChange {
   readonly kind: 'settled' | 'followed' | 'refused' | 'yielded'
@@ -77,8 +78,8 @@ export interface TimeStats {
   /** The largest difference between this member's time and that of another member. */
   readonly spreadMs: number
   /**
-   * Number of steps of the wall clock by more than 500 ms that were followed, and that were
-   * ignored.
+   * How often the wall clock has jumped by more than 500 ms and this member has followed the jump,
+   * and how often it has ignored the jump.
    */
   readonly followedTotal: number
   readonly refusedTotal: number
@@ -107,8 +108,8 @@ export class ClusterTime {
   }
 
   /**
-   * Whether the initial time is decided. Until then, the member may not create stamps. Once true,
-   * it stays true.
+   * Whether this member has chosen its initial cluster time. Until then, it may not create stamps.
+   * Once true, it stays true.
    */
   get settled(): boolean {
     return this.#settled

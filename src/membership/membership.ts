@@ -11,7 +11,10 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import type { MemberState } from '../model/member-state.ts'
 import type { Address } from '../transport/transport.ts'
 
-/** What a member publishes about itself. Sent with gossip, at most `MAX_META_BYTES` encoded. */
+/**
+ * The metadata that a member publishes about itself through gossip. Its encoded size is at most
+ * `MAX_META_BYTES`.
+ */
 export interface MemberMeta {
   /** The address to which other members open their streams. */
   readonly peerAddress: Address
@@ -29,16 +32,20 @@ export interface MemberMeta {
    */
   readonly decommissioned: boolean
   /**
-   * Whether the member loses large packets to some peer, but exchanges them with a majority
-   * (`node/path-check.ts`).
+   * True if the member has a peer with which large packets are lost, but can still exchange large
+   * packets with a majority of the members (`node/path-check.ts`).
    */
   readonly passesData: boolean
   /**
-   * Whether the member has withdrawn because its large packets are lost. It calls itself dead and
-   * refutes nothing, so that the others take over its slots. It still probes and responds.
+   * Whether the member has withdrawn from the cluster because its large packets are lost. It then
+   * announces itself as dead and does not refute that, so that the others take over its slots. It
+   * still sends and answers probes.
    */
   readonly withdrawn: boolean
-  /** The version of the member's routing table. Members with an older version fetch the table. */
+  /**
+   * The version of the member's routing table. A peer that has only an older version of that table
+   * fetches the new one.
+   */
   readonly tableVersion: number
   readonly protocolMin: number
   readonly protocolMax: number
@@ -46,7 +53,10 @@ export interface MemberMeta {
   readonly featureLevel: number
   /** The highest feature level that the member supports. */
   readonly maxFeatureLevel: number
-  /** The ports for clients, at the host of its gossip address. */
+  /**
+   * The ports on which the member serves clients. Their host is the same as in the member's gossip
+   * address.
+   */
   readonly protocolPorts: ProtocolPorts
 }
 
@@ -64,21 +74,22 @@ export interface Member {
 
 export interface MembershipEvents {
   /**
-   * Called when another member is new, has changed its state or meta, or was replaced by a newer
-   * process. In the last case, the old process is reported as `dead` first. `previous` is undefined
-   * for a new name. Of the methods of `Swim`, only `confirmGone` calls this synchronously.
+   * Called when another member is new, has changed its state or metadata, or was replaced by a
+   * newer process. In the last case, the old process is reported as `dead` first. `previous` is
+   * undefined for a new name. Calling a method of `Swim` never triggers this event synchronously,
+   * except for `confirmGone`.
    */
   memberChanged(member: Member, previous: Member | undefined): void
   /**
-   * Called when this process has refuted that it is dead. Slots may have changed their owners
-   * meanwhile.
+   * Called when this process has learned that it was declared dead, and has refuted that. Its slots
+   * may have other owners by now.
    */
   declaredDead(): void
   /** Called when a newer process with the same name is alive, so that this one must exit. */
   replaced(): void
   /**
-   * Whether a stream to or from the member is open. A closed gossip port is then no evidence of its
-   * death.
+   * Whether a stream to or from the named member is open. If so, a closed gossip port is no
+   * evidence that the member is dead.
    */
   hasStream(name: string): boolean
 }

@@ -4,19 +4,21 @@
  */
 
 /**
- * One member is probed in each interval. Lower: crashes are detected sooner, at the cost of more
- * packets. A member in poor health multiplies it by up to 4.
+ * Interval between probes. A member probes one other member per interval. Lower: crashes are
+ * detected sooner, at the cost of more packets. A member that is itself slow multiplies the
+ * interval by up to 4 (`awareness.ts`).
  */
 export const PROBE_INTERVAL_MS = 500
 /**
- * Limits for the time to wait for a direct ack. Between them, it is three times the slowest of the
- * last round trips.
+ * Lower and upper limit for the time that a probe waits for a direct ack. Within these limits, the
+ * timeout is three times the slowest recent round trip.
  */
 export const MIN_PROBE_TIMEOUT_MS = 200
 export const MAX_PROBE_TIMEOUT_MS = 400
 /**
- * How long a member whose port is closed has to respond on another path. Lower: failovers begin
- * sooner, and a firewall that rejects only some paths causes them more often.
+ * If a member's port is found closed, the member has this long to answer a probe on any other path
+ * before it is declared dead. Lower: failovers begin sooner, but a firewall that rejects only some
+ * paths causes more needless failovers.
  */
 export const CLOSED_PORT_WAIT_MS = 100
 /**
@@ -46,20 +48,23 @@ export const PUSH_PULL_INTERVAL_MS = 15_000
 /** Timeout of a push/pull, an echo or a version check over TCP. */
 export const EXCHANGE_TIMEOUT_MS = 2_000
 /**
- * After this time, or up to twice as long, a member contacts one dead member and the seeds without
- * a live member again.
+ * Interval in which a member tries again to contact one random dead member, and each seed that has
+ * no live member. Each wait is random, between this time and twice this time.
  */
 export const ANNOUNCE_INTERVAL_MS = 5_000
 /** If no timer or packet was handled for longer than this, the process counts as paused. */
 export const PAUSE_MS = 1_000
 /**
- * Shortest interval between two updates of a member's meta that change only the version of its
+ * Shortest interval between two gossip updates that change only the version of this member's
  * routing table.
  */
 export const TABLE_VERSION_INTERVAL_MS = 50
 /** Shortest interval between two extra gossip rounds. */
 export const PROMPT_GOSSIP_INTERVAL_MS = 20
-/** Shortest interval between two probes of a member that `hintUnreachable` has started. */
+/**
+ * When a connection to a member fails, the member is probed at once (`hintUnreachable`), but at
+ * most once in this interval.
+ */
 export const HINT_INTERVAL_MS = 200
 
 /**
@@ -76,14 +81,14 @@ export const FIRST_SEED_DELAY_MS = 100
 export const MAX_SEED_DELAY_MS = 2_000
 
 /**
- * Number of members that are probed at once after joining, to learn their clocks. Higher: a more
- * reliable median.
+ * Number of members that a new member probes right after joining, to learn their clocks from the
+ * acks. Higher: the median of these clocks is more reliable.
  */
 export const JOIN_PROBES = 7
 
 /**
- * A leaving member tells `LEAVE_FANOUT` members in each of `LEAVE_ROUNDS` rounds. Higher: the
- * others learn it sooner, and more packets are sent.
+ * A member that leaves the cluster announces this in `LEAVE_ROUNDS` rounds, to `LEAVE_FANOUT`
+ * random members each time. Higher: the others learn of it sooner, and more packets are sent.
  */
 export const LEAVE_FANOUT = 10
 export const LEAVE_ROUNDS = 4
@@ -100,8 +105,9 @@ export const LEAVE_INTERVAL_MS = 100
  */
 export const MAX_SCORE = 3
 /**
- * A lag of the event loop raises the awareness score by one for each such period. Higher: a slow
- * member suspects others sooner.
+ * When the event loop lags, the awareness score (Lifeguard's measure of this member's own poor
+ * health) rises by one for each period of this length. Higher: a slow member suspects others
+ * sooner.
  */
 export const LAG_POINT_MS = 250
 
@@ -114,21 +120,22 @@ export const NACK_SHARE = 0.8
 // Limits
 
 /**
- * Limit for the list of seeds. A longer list is cut, because any one member introduces all others.
+ * Limit for the number of seeds. Further seeds are ignored, which is harmless because contact with
+ * one member is enough to learn of all others.
  */
 export const MAX_SEEDS = 256
 /** Limit for concurrent contacts with seeds. */
 export const MAX_ANNOUNCEMENTS = 16
 /** Limit for pings on behalf of other members. Further requests are ignored. */
 export const MAX_RELAYED_PINGS = 256
-/** Number of recent round trips from which the probe timeout follows. */
+/** Number of recent round-trip times that are kept to compute the probe timeout. */
 export const ROUND_TRIPS_KEPT = 64
 
 // Cluster time
 
 /**
- * Two clocks agree if they differ by at most this much. NTP, and measurements even over slow
- * networks, are more exact.
+ * Two clocks count as agreeing if they differ by at most this many ms. The errors of NTP, and of
+ * measuring a clock over a slow network, are smaller than this.
  */
 export const AGREEMENT_MS = 500
 /**
@@ -137,14 +144,18 @@ export const AGREEMENT_MS = 500
  */
 export const RECONCILED_MS = 250
 /**
- * Smaller differences between the wall clock and cluster time are ignored, because wall clocks are
- * read in whole ms.
+ * If the wall clock and cluster time differ by less than this, cluster time is not adjusted. Wall
+ * clocks are read in whole ms, so tiny differences are only noise.
  */
 export const DEAD_BAND_MS = 20
-/** How long a new member that has met others waits for their clocks before it settles its time. */
+/**
+ * How long a new member that has met other members waits for their clock readings before it chooses
+ * its initial cluster time.
+ */
 export const SETTLE_WAIT_MS = 2_000
 /**
- * A new member settles its time as soon as it knows this many clocks, even if they are no majority.
+ * A new member chooses its initial cluster time as soon as it knows the clocks of this many
+ * members, even if they are not a majority.
  */
 export const ENOUGH_CLOCKS = 5
 /**
@@ -154,8 +165,8 @@ export const ENOUGH_CLOCKS = 5
 export const STALE_CLOCK_MS = 120_000
 
 /**
- * How long a mismatch of member keys, protocol versions or `unshardedDatabases` is remembered, and
- * a probe that arrives before this member has joined. Members contact each address every 2.5 s
- * before they have joined, and every 5 to 10 s later.
+ * How long this member remembers that a peer has other member keys, protocol versions or
+ * `unshardedDatabases`. The time must outlast the pause between two contacts with that peer: up to
+ * 2.5 s before joining, and 5 to 10 s afterwards.
  */
 export const DISAGREEMENT_MS = 15_000

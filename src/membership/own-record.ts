@@ -28,8 +28,8 @@ export interface OwnIdentity {
 export class OwnRecord {
   record: MemberRecord
   /**
-   * The meta to publish. It is newer than that of the record while a new routing table version is
-   * being delayed.
+   * The latest metadata of this member. It is newer than the metadata in `record` while the
+   * publication of a new routing table version is delayed by the rate limit.
    */
   #wanted: MemberMeta
   #publishedMs = Number.NEGATIVE_INFINITY
@@ -54,7 +54,10 @@ export class OwnRecord {
     this.#become({ generation: generation + 1, incarnation: 0 })
   }
 
-  /** Publishes an incarnation above `incarnation`, which refutes the updates about lower ones. */
+  /**
+   * Refutes a claim that this member is suspect or dead, by taking an incarnation that is higher
+   * than the claim's `incarnation`.
+   */
   refute(incarnation: number): void {
     this.#become({ incarnation: Math.max(incarnation, this.record.incarnation) + 1 })
   }
@@ -73,8 +76,8 @@ export class OwnRecord {
   }
 
   /**
-   * The time in ms until the changed meta may be published: 0 for now, undefined if it is published
-   * already.
+   * Returns how many ms the changed metadata must wait before it may be published. 0 means that it
+   * may be published now. Returns `undefined` if there is no unpublished change.
    */
   publishInMs(nowMs: number): number | undefined {
     if (encodeMeta(this.#wanted).equals(this.record.metaBytes)) return undefined

@@ -2,9 +2,9 @@
  * Peer clocks: the times that other members report in their acks, relative to the monotonic clock
  * of this member.
  *
- * A member reads its clocks between the arrival of the ping and the ack. The middle of the round
- * trip is therefore wrong by at most half of it (Cristian, 1989). Slow acks and acks through relays
- * are ignored.
+ * A member reads its clocks between the arrival of the ping and the ack. The reading is assumed to
+ * be from the middle of the round trip, so its error is at most half the round-trip time (Cristian,
+ * 1989). Slow acks and acks through relays are ignored.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { MemberTime, PeerClock } from './cluster-time.ts'

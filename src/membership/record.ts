@@ -16,7 +16,10 @@ export interface MemberIdentity {
   readonly generation: number
 }
 
-/** Where to send a message. With a name, another member at this address ignores it. */
+/**
+ * Where to send a message. If `name` is set, only the member with that name accepts the message,
+ * and any other member at the address ignores it.
+ */
 export interface Destination {
   readonly address: Address
   readonly name?: string | undefined
@@ -26,31 +29,41 @@ export interface MemberRecord extends Member {
   /** 32 random bits that tell two processes with the same generation apart. */
   readonly processId: number
   /**
-   * The member that has suspected this one or declared it dead, or empty. Suspicions from several
-   * members shorten the deadline (see suspicion.ts).
+   * The name of the member that raised the suspicion or declared the death in this record, or an
+   * empty string. Suspicions from several members shorten the time to refute (see suspicion.ts).
    */
   readonly suspectedBy: string
   /** Whether Kubernetes has deleted the member's pod. The member cannot refute this. */
   readonly confirmedGone: boolean
-  /** `meta` as the member has encoded it, including fields of later versions. */
+  /**
+   * The metadata as the member itself encoded it. Unlike `meta`, this keeps the fields that only
+   * newer versions of Jackdaw know.
+   */
   readonly metaBytes: Buffer
   /** Fields of the record that only later versions know. Passed on unchanged. */
   readonly extra: Buffer
 }
 
-/** Limit for generations and incarnations, so that the next one fits into 48 bits. */
+/**
+ * Upper limit for generations and incarnations. It leaves a margin, so that an incremented value
+ * still fits into the 48 bits of the wire format.
+ */
 export const MAX_ORDINAL = 2 ** 47
 
 const RANK: Readonly<Record<MemberState, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 }
 
-/** Positive if `a` is a later process of the name than `b`, 0 if both are the same process. */
+/**
+ * Compares two records with the same member name. The result is positive if `a` describes a later
+ * process than `b`, and 0 if both describe the same process.
+ */
 export function compareGenerations(a: MemberRecord, b: MemberRecord): number {
   return a.generation - b.generation || a.processId - b.processId
 }
 
 /**
- * Positive if `a` wins over `b`. The later process wins, then a deleted pod, then the higher
- * incarnation, then the worse state.
+ * Returns a positive number if the record `a` supersedes `b`. The criteria, in order: the later
+ * process, a confirmed deletion of the pod, the higher incarnation, and the later state in the
+ * sequence alive, suspect, dead, left.
  */
 export function compareRecords(a: MemberRecord, b: MemberRecord): number {
   return (

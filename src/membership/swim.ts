@@ -11,10 +11,11 @@
  *
  * Additions to the papers: a process is identified by `(name, generation)`, never by its address.
  * Pings and acks name the process. A newer process ends the earlier one without any detection.
- * Kubernetes can confirm that a pod is gone, and a closed port that a process has ended. A process
- * that finds a newer one of its own name takes a higher generation while it has not joined, and
- * exits afterwards. Messages name their receiver, so only a seed can bring in a member of another
- * name: a stranger at the address of a dead member stays apart.
+ * Kubernetes can confirm that a pod is gone, and a closed port shows that a process has ended. A
+ * process that finds a newer one of its own name takes a higher generation while it has not joined,
+ * and exits afterwards. Messages name their receiver, so only a seed can bring in a member of
+ * another name: an unrelated process that gets the address of a dead member does not join by
+ * accident.
  *
  * All code runs in the handler of a timer, a packet or an exchange. Each handler first checks
  * whether the process was paused.
@@ -59,7 +60,10 @@ import { MAX_NAME_BYTES } from './wire/record-codec.ts'
 
 export type MembershipStats = ReturnType<Swim['stats']>
 
-/** Why two members of a cluster cannot join each other, as the log and the readiness say it. */
+/**
+ * The reasons why two members of a cluster cannot join each other, as texts for the log and the
+ * readiness probe.
+ */
 export const DISAGREEMENTS = {
   keys: 'another member has no member key, or other ones',
   sharding: 'another member has another value of unshardedDatabases',
@@ -75,12 +79,17 @@ export interface SwimParts {
   readonly self: OwnIdentity
   /** The id of this cluster. Messages from members of other clusters are ignored. */
   readonly clusterId: string
-  /** A bit for each unsharded database. Members with another setting are ignored. Default: 0. */
+  /**
+   * A bit mask of the databases that are not sharded. Messages from members with a different mask
+   * are ignored. Default: 0.
+   */
   readonly unshardedDatabases?: number
   readonly events: MembershipEvents
   /** Number of messages that were rejected because of their signature. */
   readonly unsignedTotal?: () => number
-  /** Whether a member has recently responded with none of this member's keys. */
+  /**
+   * Whether a peer has recently sent a response that was not signed with any of this member's keys.
+   */
   readonly keysDiffer?: () => boolean
   readonly logger: Logger
 }
@@ -108,8 +117,8 @@ export class Swim {
   #packetsReceivedTotal = 0
   #packetsRefusedTotal = 0
   /**
-   * When a message was last rejected for other unsharded databases, and for another protocol
-   * version.
+   * When a message was last rejected because its sender has a different `unshardedDatabases`
+   * setting (`sharding`), or an incompatible protocol version (`protocol`). In monotonic ms.
    */
   readonly #differedMs = { sharding: Number.NEGATIVE_INFINITY, protocol: Number.NEGATIVE_INFINITY }
   /** When another member last probed this process, in monotonic ms. */
@@ -216,8 +225,8 @@ export class Swim {
   }
 
   /**
-   * Replaces the list of addresses to contact until their members are known. It does not remove any
-   * member. At most 256 are kept.
+   * Replaces the seeds: the addresses that this member contacts until it knows a live member there.
+   * Dropping a seed does not remove its member from the cluster. At most 256 seeds are kept.
    */
   setSeeds(seeds: readonly Destination[]): void {
     this.#seeds.replace(seeds, this.#context.clock.now())
@@ -258,7 +267,8 @@ export class Swim {
       return
     }
     const known = list.get(name)
-    // A member that is already dead is still marked as confirmed gone below, which causes no event.
+    // The member's state is not checked here: a member that is already dead is still marked as
+    // confirmed gone. That causes no `memberChanged` event.
     if (known === undefined || known.meta.uid !== uid || known.confirmedGone) return
     logger.info({ member: name, generation: known.generation }, 'Kubernetes deleted the pod of a member')
     this.#states.applyUpdate({ ...known, state: 'dead', confirmedGone: true, suspectedBy: '' })
@@ -266,8 +276,8 @@ export class Swim {
   }
 
   /**
-   * Probes a member at once, without waiting for its place in the round, because a connection to it
-   * has failed.
+   * Probes the named member at once, outside the round-robin order. Called when a connection to
+   * that member has failed.
    */
   hintUnreachable(name: string): void {
     const { clock, list } = this.#context
@@ -339,8 +349,9 @@ export class Swim {
   // Events and timers.
 
   /**
-   * Runs the handler of any event. After a pause of the process, it first cancels the probes and
-   * extends the suspicions, because their timeouts prove nothing.
+   * Runs the handler of a timer, a packet or an exchange. If the process has just resumed from a
+   * pause, running probes are cancelled and suspicions are extended first. They would time out
+   * because of the pause, not because a peer has failed.
    */
   #handleEvent(fn: () => void): void {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
@@ -348,7 +359,8 @@ export class Swim {
     const nowMs = clock.now()
     const gapMs = nowMs - this.#lastEventMs
     this.#lastEventMs = nowMs
-    // The gossip timer causes an event in each interval, so any longer gap is lag.
+    // The gossip timer fires every `GOSSIP_INTERVAL_MS`, so any longer gap between two events means
+    // that the event loop was delayed.
     awareness.observeLag(gapMs - GOSSIP_INTERVAL_MS)
     if (gapMs > PAUSE_MS) {
       logger.warn({ gapMs: Math.round(gapMs) }, 'process was paused')
@@ -466,8 +478,8 @@ export class Swim {
     const { clock, list, own } = this.#context
     const to = { address: from, name: source.name }
     if (!isSameMember(target, own.record)) {
-      // The ping was meant for another process. If that is an earlier one of this name, the sender
-      // is told of this one.
+      // The ping was meant for another process, so it gets no ack. If it was meant for an earlier
+      // process with this member's name, the sender gets the record of the current process.
       if (target.name === own.record.name) this.#sendRecord(to, own.record)
       return
     }
@@ -484,8 +496,9 @@ export class Swim {
   // Push/pull.
 
   /**
-   * Merges the records of a push/pull. Those about this member come first: its generation must be
-   * final before it learns of other members, because it connects to them with that generation.
+   * Merges the member records of a push/pull. Records about the local member are handled first,
+   * because they may raise its generation. The generation must be final before other members become
+   * known, because connections to them are opened with it.
    */
   #merge({ source, records }: PushPull): void {
     const { list, logger } = this.#context
@@ -517,8 +530,8 @@ export class Swim {
   }
 
   /**
-   * The name of the live member, possibly this one, that has the seed's address or has responded
-   * there.
+   * Returns the name of the live member that has the seed's address or has responded at that
+   * address, or `undefined`. That may be the local member.
    */
   #liveAt({ address, responder }: Seed): string | undefined {
     const members = [this.self(), ...this.#context.list.live()]

@@ -6,10 +6,10 @@
  * Successful probes lower it. The probe interval is multiplied by the score plus one, so that a
  * slow member takes longer before it suspects others.
  *
- * The limit in Lifeguard is 7. A member would then need 18 s of successful probes to recover, and a
- * member that was isolated for a moment starts at the limit. In a test with five members that were
- * isolated one after the other, the last ones were detected only after 6 to 8 s. With a limit of 3,
- * recovery takes 5 s.
+ * Lifeguard allows a score of up to 7. Even a short isolation drives the score to its limit, and a
+ * member would need 18 s of successful probes to recover from 7. In a test with five members that
+ * were isolated one after the other, the last ones were detected only after 6 to 8 s. With a limit
+ * of 3, recovery takes 5 s.
  */
 import { LAG_POINT_MS, MAX_SCORE } from '../options.ts'
 

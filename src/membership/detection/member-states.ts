@@ -7,9 +7,9 @@
  * first.
  *
  * A `dead` state that another member has concluded is treated as `suspect` if it comes from a
- * push/pull, or if the member is not suspected here or only since a moment ago. A live member can
- * then refute it. Without this rule, a member that was isolated, and has declared all others dead,
- * would be believed when it returns.
+ * push/pull, or if the local member does not suspect that member or has only just begun to. A live
+ * member can then refute it. Without this rule, a member that was isolated, and has declared all
+ * others dead, would be believed when it returns.
  */
 import { isLive } from '../../model/member-state.ts'
 import type { Context } from '../context.ts'
@@ -58,8 +58,9 @@ export class MemberStates {
   }
 
   /**
-   * Applies an update from a push/pull with the member `source`. The death of a member that is live
-   * here counts only as a suspicion.
+   * Applies a record that the member `source` has sent in a push/pull. If the record declares a
+   * member dead that is considered live here, it counts only as a suspicion, so that the member can
+   * refute it.
    */
   applyPushPull(record: MemberRecord, source: string): void {
     const known = this.#context.list.get(record.name)
@@ -78,8 +79,8 @@ export class MemberStates {
   }
 
   /**
-   * Declares a member dead without a suspicion, because two members have found its port closed. It
-   * can still refute its death.
+   * Declares `target` dead without a suspicion period, because two members have found its port
+   * closed. If `target` is alive, it can still refute this.
    */
   portClosed(target: MemberRecord): void {
     const { list, logger, own } = this.#context
@@ -110,16 +111,16 @@ export class MemberStates {
   }
 
   /**
-   * Gives all suspects more time after a pause of this process, which may have missed their
-   * refutations.
+   * Extends the deadlines of all suspected members after this process was paused, because their
+   * refutations may have been missed during the pause.
    */
   extendDeadlines(): void {
     for (const suspicion of this.#suspicions.values()) suspicion.extendDeadline(this.#context.clock.now())
   }
 
   /**
-   * Marks the process `known` as dead, because a newer one has the same name. This is not gossiped,
-   * because the record of the newer process implies it.
+   * Marks a member's known process as dead, because a newer process with the same name has
+   * appeared. This death is not gossiped, because the record of the newer process implies it.
    */
   #end(known: MemberRecord): MemberRecord {
     const ended: MemberRecord = { ...known, state: 'dead' }
@@ -143,8 +144,8 @@ export class MemberStates {
   }
 
   /**
-   * Whether the member has had no chance to refute a suspicion: it is not suspected here, or only
-   * since a moment ago.
+   * Whether the given member has had no chance to refute a suspicion, because the local member does
+   * not suspect it or has only just begun to.
    */
   #wasNotHeard(known: MemberRecord): boolean {
     return (

@@ -44,7 +44,7 @@ interface Probe {
   readonly isUrgent: boolean
   relays: number
   nacks: number
-  /** Which members have found the target's port closed: this one, a relay, or both. */
+  /** Who has found the port of the probed member closed: the local member, a relay, or both. */
   readonly closedFor: Set<'self' | 'relay'>
   readonly timers: Timer[]
 }
@@ -84,8 +84,9 @@ export class Prober {
   }
 
   /**
-   * Starts a probe of `target`, unless an equally urgent one is running. An `urgent` probe tries
-   * the direct and the indirect paths at once, because there is evidence that the member is gone.
+   * Starts a probe of `target`, unless a probe of it is already running that is at least as urgent.
+   * An `urgent` probe tries the direct and the indirect paths at once, because there is evidence
+   * that `target` is gone.
    */
   probe(target: MemberRecord, urgent: boolean): void {
     for (const running of this.#probes.values())
@@ -112,8 +113,8 @@ export class Prober {
   }
 
   /**
-   * Handles an ack, which ends a probe of this member, or is passed on to the member that requested
-   * the ping.
+   * Handles an ack. If it answers one of this member's own probes, that probe succeeds. If it
+   * answers a ping sent on behalf of another member, it is forwarded to that member.
    */
   acked(ack: Ack): void {
     const { sequence, from } = ack
@@ -171,7 +172,8 @@ export class Prober {
     const to = { address, name: target.name }
     const ping: GossipMessage = { type: 'ping', sequence, target, source: own.record }
     const known = list.get(target.name)
-    // The suspicion comes first, so that the ack can already refute it (buddy system of Lifeguard).
+    // If the target is suspected, the suspicion is sent ahead of the ping, so that the target can
+    // refute it along with its ack (the buddy system of Lifeguard).
     if (known?.state === 'suspect') this.#parts.gossiper.send(to, { type: 'member', record: known }, ping)
     else this.#parts.gossiper.send(to, ping)
   }

@@ -4,9 +4,10 @@
  * If an update calls this process suspect or dead, the member refutes it with a higher incarnation.
  * It cannot refute that Kubernetes has deleted its pod.
  *
- * An update about another process of the same name: before this process has joined, it takes a
- * higher generation than the other one, because a clock may have been set back. Afterwards, a newer
- * process means that this one must exit. An older process is told about this one.
+ * An update may also describe another process with this member's name. If this process has not
+ * joined yet, it takes a higher generation than the other process, because the clock may have been
+ * set back between the two starts. Once it has joined, it exits if the other process is newer. If
+ * the other process is older, this process gossips its own record again.
  */
 import { isLive } from '../../model/member-state.ts'
 import type { Context } from '../context.ts'
@@ -76,8 +77,9 @@ export class Refutation {
   }
 
   /**
-   * Gossips this member's record again, unless it is still queued. Outdated updates arrive in many
-   * copies, and each would restart the gossip.
+   * Gossips this member's record again, unless the record is still queued for gossip. An outdated
+   * update about this member arrives many times, and without the check each arrival would restart
+   * the gossip.
    */
   #spreadAgain(): void {
     const { record } = this.#context.own

@@ -1,15 +1,18 @@
 /**
  * Suspicion: how long a suspect has time to refute before it is declared dead.
  *
- * The time is short if a second member also suspects it, and long otherwise, because the first one
- * may have a problem itself (Lifeguard, arXiv 1707.00788, LHA-Suspicion, with one confirmation). In
- * small clusters, where nobody could confirm, it is short from the start. The suspect ends the
- * suspicion with a higher incarnation. The class has no timer: callers pass `nowMs` and read
- * `deadlineMs`.
+ * The time is short if a second member also suspects it, and long otherwise, because the one member
+ * that suspects it may have a problem itself (Lifeguard, arXiv 1707.00788, LHA-Suspicion, with one
+ * confirmation). In small clusters, where nobody could confirm, it is short from the start. The
+ * suspect ends the suspicion with a higher incarnation. The class has no timer: callers pass
+ * `nowMs` and read `deadlineMs`.
  */
 import { PROBE_INTERVAL_MS, SUSPICION_MAX_MULTIPLIER, SUSPICION_MULTIPLIER } from '../options.ts'
 
-/** In a smaller cluster, a suspicion counts as confirmed from the start. */
+/**
+ * In a cluster with fewer members than this, a suspicion needs no confirmation by a second member,
+ * and has the short timeout from the start.
+ */
 const MIN_MEMBERS_TO_CONFIRM = 4
 
 export class Suspicion {
@@ -18,7 +21,8 @@ export class Suspicion {
   readonly #suspectedBy: string
   #isConfirmed: boolean
   /**
-   * The earliest deadline after a pause of this process, so that the suspect has time to refute.
+   * The suspect is not declared dead before this time, in monotonic ms. It is set after a pause of
+   * the local process, so that the suspect has time to refute.
    */
   #notBeforeMs = 0
 
@@ -41,8 +45,8 @@ export class Suspicion {
   }
 
   /**
-   * Gives the suspect the shortest timeout again after a pause of this process, which may have
-   * missed its refutation.
+   * Called after the local process was paused, and may have missed the suspect's refutation. Gives
+   * the suspect at least the shortest suspicion timeout from now on.
    */
   extendDeadline(nowMs: number): void {
     this.#notBeforeMs = nowMs + this.#shortestMs

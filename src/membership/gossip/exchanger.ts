@@ -9,8 +9,8 @@
  * address responds only with its own record, and neither side merges anything.
  *
  * A member of another protocol version ignores a push/pull, so it looks like an unreachable one. A
- * version check tells the two apart: a starting member may serve without an unreachable member, but
- * not beside one that it cannot join.
+ * version check tells the two cases apart. That matters because a starting member may serve without
+ * an unreachable member, but must not form a second cluster beside an incompatible one.
  */
 import { type Address, RefusedError } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
@@ -26,8 +26,8 @@ export class Exchanger {
   readonly #merge: (state: PushPull) => void
   readonly #refused: (reason: string, from: Address) => void
   /**
-   * The last member that responded at the address of another one, kept so that it is logged only
-   * once.
+   * The name of the last member that responded at an address where a different member was expected.
+   * It is kept so that the warning is logged only once.
    */
   #stranger = ''
 
@@ -52,8 +52,8 @@ export class Exchanger {
     exchanges.onExchange((message, from, respond) => {
       handleEvent(() => {
         const asked = this.#decode(message, from)
-        // The sender has other unsharded databases. It rejects this response, and so learns of the
-        // mismatch too.
+        // The sender has a different `unshardedDatabases` setting. It still gets a response, which
+        // it will reject for the same reason, so that it learns of the mismatch too.
         if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
         else if (asked?.type === 'push-pull') {
           const isReceiver = asked.receiver === '' || asked.receiver === own.record.name
@@ -69,8 +69,8 @@ export class Exchanger {
   }
 
   /**
-   * Exchanges all records with a member. `done` gets the name of the member that responded, or
-   * undefined, and whether nothing listens at the address.
+   * Exchanges all member records with a peer. `done` gets the name of the member that responded, or
+   * `undefined` if none did. Its second argument is true if the peer's port is closed.
    */
   pushPull(to: Destination, done: (name: string | undefined, isPortClosed: boolean) => void): void {
     const state = this.#state(this.#context.list.all(), to.name)
@@ -80,7 +80,10 @@ export class Exchanger {
     })
   }
 
-  /** Has a member send back a message of `bytes`. `done` gets whether it has returned in time. */
+  /**
+   * Sends `target` a message with `bytes` of padding, which `target` sends back. `done` gets true
+   * if the message has returned in time.
+   */
   echo(target: Member, bytes: number, done: (hasReturned: boolean) => void): void {
     const echo: ExchangeMessage = { type: 'echo', target, padding: Buffer.alloc(bytes) }
     this.#exchange(target.address, echo, EXCHANGE_TIMEOUT_MS, (response) => done(response?.type === 'echo'))
@@ -111,8 +114,9 @@ export class Exchanger {
         if (error instanceof RefusedError) done('closed')
         else if (response?.type === 'ack' && isSameMember(response.from, target)) done(response)
         else if (response?.type === 'push-pull') this.#mergeFrom({ address: to, name: target.name }, response)
-        // Retry a broken connection. The kernel closes the sockets of a dead process one by one,
-        // and may have accepted this one before it closed the port.
+        // Retry if the connection broke. The kernel closes the sockets of a dead process one by
+        // one, so it may have accepted this connection just before it closed the port. The retry
+        // then finds the port closed.
         else if (left > 1 && clock.now() + 2 * PING_RETRY_MS < untilMs) later(PING_RETRY_MS, () => attempt(left - 1))
       })
     }

@@ -12,7 +12,10 @@ import { isLive } from '../../model/member-state.ts'
 import type { MemberRecord } from '../record.ts'
 import { MAX_PUSH_PULL_MEMBERS } from '../wire/codec.ts'
 
-/** One less than the limit of a push/pull, which also has the record of its sender. */
+/**
+ * Limit for the other members in the list. It is one less than the limit for the records in a
+ * push/pull, because a push/pull also contains the local member's own record.
+ */
 const MAX_OTHERS = MAX_PUSH_PULL_MEMBERS - 1
 
 export class MemberList {
@@ -46,8 +49,8 @@ export class MemberList {
   }
 
   /**
-   * Makes room in a full list by removing a member that is not live. Returns false if all 4095 are
-   * live. O(n) if the list is full.
+   * Ensures that another member can be added. If the list is full, removes a member that is dead or
+   * has left, in O(n). Returns false if the list is full and all its members are live.
    */
   makeRoom(): boolean {
     if (this.#records.size < MAX_OTHERS) return true

@@ -6,8 +6,9 @@
  * partition find each other again. All intervals are random within limits, so that pods that start
  * together do not act together. A seed is skipped while its member is live. Callers pass the time.
  *
- * A seed admits one member: the one that it names, or else the first one that is found there. A
- * stranger may get the address later.
+ * Only one member may join through a seed: the member that the seed names, or else the first member
+ * found at its address. The reason is that a member of another cluster may get the same address
+ * later.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Address } from '../../transport/transport.ts'
@@ -19,8 +20,8 @@ export interface Seed {
   /** The name of the only member that may join through this seed. `undefined` admits any member. */
   name: string | undefined
   /**
-   * The name of the member that has responded at this seed. It identifies the member if the seed is
-   * a host name, which differs from the member's own address.
+   * The name of the member that has responded at this seed. A seed that is a host name never equals
+   * a member's own address, so only this name shows whether the seed's member is live.
    */
   responder?: string
   attempts: number
@@ -39,8 +40,8 @@ export class Seeds {
   }
 
   /**
-   * Replaces the list of seeds. Those that were in the list before keep their backoff and their
-   * member.
+   * Replaces the list of seeds. A seed that was already in the list keeps its backoff, and the name
+   * of the member that was found at its address.
    */
   replace(destinations: readonly Destination[], nowMs: number): void {
     const seeds = new Map<string, Seed>()
@@ -52,8 +53,9 @@ export class Seeds {
   }
 
   /**
-   * Returns up to `count` seeds to contact now, in the order of the list. They are busy until
-   * `tried` is called. `liveAt` returns the name of the live member of a seed, if there is one.
+   * Returns up to `count` seeds that are due to be contacted, in the order of the list. The caller
+   * must call `tried` for each, and until then the seed is not returned again. `liveAt` returns the
+   * name of the live member at a seed, if any. Such seeds are skipped.
    */
   takeDue(nowMs: number, count: number, liveAt: (seed: Seed) => string | undefined): Seed[] {
     const due: Seed[] = []

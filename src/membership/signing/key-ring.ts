@@ -15,7 +15,10 @@ import type { SecretKeys } from '../../lib/secret-keys.ts'
 
 export const CODE_BYTES = 16
 
-/** The purpose is part of the signature, so that a packet cannot be used as an exchange. */
+/**
+ * The kind of message that is signed. It is part of the signed data, so that an attacker cannot
+ * replay a signed UDP packet as a TCP request or response.
+ */
 export type Purpose = 'packet' | 'request' | 'response'
 
 export class KeyRing {
@@ -26,7 +29,7 @@ export class KeyRing {
   verifies: boolean
   #keys: readonly Buffer[]
 
-  /** With `null` for the keys, nothing is signed, and `verifies` must be false. */
+  /** If `keys` is `null`, messages are not signed, and `verifies` must be false. */
   constructor(keys: SecretKeys | null, verifies: boolean) {
     this.#keys = keys?.bytes() ?? []
     this.verifies = verifies

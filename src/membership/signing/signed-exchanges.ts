@@ -6,8 +6,8 @@
  *
  * The nonce makes each request unique, and a response is valid for its request only. Recorded
  * responses are therefore useless. A recorded request can be repeated, and its response contains
- * nothing that the attacker could not read on the network. The response to a request without a
- * valid code is empty. A response without one counts as a failed exchange.
+ * nothing that the attacker could not read on the network. A request without a valid code gets an
+ * empty response. A response without a valid code counts as a failed exchange.
  */
 
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -57,8 +57,8 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const { content, proven } = this.#open('response', signed, code)
-      // An empty response means that the peer has rejected the request, so it fails even if this
-      // member does not verify.
+      // An empty response means that the peer has rejected the request's signature. So the exchange
+      // fails even if this member accepts unsigned messages.
       if (proven || (!this.#ring.verifies && content.length > 0)) done(null, content)
       else {
         this.#rejectedMs = this.#clock.now()
@@ -75,8 +75,8 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const message = proven ? content.subarray(0, Math.max(0, content.length - NONCE_BYTES)) : content
-      // A sender without keys has not signed its request, and ignores the signature of the
-      // response.
+      // A response is signed together with the signature of its request. A sender without keys has
+      // sent no signature and will not check the response, so zeros are used instead.
       const asked = proven ? signed.subarray(content.length) : Buffer.alloc(CODE_BYTES)
       handle(message, from, (response) =>
         respond(Buffer.concat([response, this.#ring.sign('response', response, asked)])),

@@ -5,13 +5,14 @@
  *     packet    head | receiver u32 | count u8 | count times: type u8, length u16, body    (at most 1400 bytes)
  *     exchange  head | type u8, length u32, body                                           (at most 4 MiB)
  *
- * The cluster is the start of the SHA-256 of its id. Pod addresses are reused, and a packet that
- * reaches another cluster must not introduce members there. Its last 16 bits are inverted for the
- * databases that are not sharded, because members must agree on the slots of keys. Senders without
- * a common protocol version are rejected. The head and the ping are the same in all versions.
+ * The field `cluster` is the start of the SHA-256 of the cluster's id. Pod addresses are reused,
+ * and a packet that reaches another cluster must not introduce members there. The last 16 bits of
+ * the field are XORed with the bit mask of the unsharded databases, because members must agree on
+ * the slots of keys. Senders without a common protocol version are rejected. The head and the ping
+ * are the same in all versions.
  *
- * The receiver of a packet is the CRC-32 of its name, or 0 in a reply. Two clusters may have the
- * same id, and a member of one can get the address of a dead member of the other.
+ * The field `receiver` is the CRC-32 of the receiving member's name, or 0 in a reply. Two clusters
+ * may have the same id, and a member of one can get the address of a dead member of the other.
  *
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.
@@ -43,8 +44,8 @@ export interface Ack {
   readonly sequence: number
   readonly from: MemberIdentity
   /**
-   * The clocks of the responding member. Absent from a relayed ack, and until the member knows its
-   * time.
+   * The clocks of the responding member. They are missing if the ack came through a relay, or if
+   * that member does not know its cluster time yet.
    */
   readonly clock?: AckClock
 }
@@ -66,7 +67,10 @@ export type Decoded<T> =
 export const MAX_MESSAGES = 255
 export const MAX_PUSH_PULL_MEMBERS = 4096
 const MAX_EXCHANGE_BYTES = 4 * 1024 * 1024
-/** Room for the head and the names of a push/pull, and its signature (signed-exchanges.ts). */
+/**
+ * Bytes of a push/pull message that are reserved for everything except the member records: the
+ * header, the names of sender and receiver, and the signature (signed-exchanges.ts).
+ */
 const EXCHANGE_OVERHEAD_BYTES = 512
 
 const MAGIC = 0x4a44
@@ -74,12 +78,15 @@ const HIGHEST_VERSION = 255
 const CLUSTER_BYTES = 8
 const SHARDING_AT = CLUSTER_BYTES - 2
 /**
- * The size of the head, the receiver and the count in a packet. The rest of `maxPacketBytes` is for
- * messages.
+ * The size of a gossip packet's header, including the receiver and the number of messages. The rest
+ * of `maxPacketBytes` is available for messages.
  */
 export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 4 + 1
 
-/** A flag of an ack: the cluster time and the wall clock follow, as u48 each. */
+/**
+ * A flag in an ack. If it is set, the sender's cluster time and wall clock follow, each as a 48-bit
+ * number.
+ */
 const FLAG_CLOCK = 1
 const FLAG_SETTLED = 2
 const MAX_TIME_MS = 2 ** 48 - 1
@@ -100,7 +107,10 @@ const ack: Layout<Omit<Ack, 'type'>> = {
   },
 }
 
-/** The layout of a member record that is encoded inside the bytes of `field`. */
+/**
+ * Returns the wire layout of a member record. The record is encoded to bytes, and the layout
+ * `field` writes and reads those bytes.
+ */
 function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
   return {
     write: (writer, record) => field.write(writer, encodeRecord(record)),
@@ -119,7 +129,7 @@ const TYPE_BY_NUMBER = new Map<number, MessageType>(
 )
 
 const BODIES = {
-  /** Only the process `target` responds with an ack. */
+  /** A ping. The receiver responds with an ack only if it is the process that `target` names. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
   /**
    * Asks a relay to ping `target`. The relay sends a nack if it has no response after
@@ -129,9 +139,15 @@ const BODIES = {
   ack,
   nack: struct({ sequence: u32, isPortClosed: bool }),
   member: struct({ record: recordIn(rest) }),
-  /** Only the member `receiver` merges the records. If `receiver` is empty, any member does. */
+  /**
+   * A push/pull with the sender's member records. They are merged only by the member that
+   * `receiver` names, or by any member if `receiver` is empty.
+   */
   'push-pull': struct({ source: identity, receiver: text, records: list(recordCount, recordIn(shortBlock)) }),
-  /** The process `target` sends the message back unchanged. */
+  /**
+   * An echo, which tests whether large messages get through. The process that `target` names sends
+   * it back unchanged.
+   */
   echo: struct({ target: identity, padding: shortBlock }),
 } satisfies Record<MessageType, unknown>
 
@@ -143,7 +159,10 @@ export class Codec {
     this.#cluster.writeUInt16BE(this.#cluster.readUInt16BE(SHARDING_AT) ^ unshardedDatabases, SHARDING_AT)
   }
 
-  /** Builds a packet of at most 255 results of `encodeMessage`. A response needs no `receiver`. */
+  /**
+   * Builds a packet from at most 255 messages, each encoded with `encodeMessage`. `receiver` is the
+   * name of the member that the packet is for, and may be omitted in a response.
+   */
   encodePacket(messages: readonly Buffer[], receiver: string = ''): Buffer {
     const writer = this.#head().u32(crc32(receiver)).u8(messages.length)
     for (const message of messages) writer.raw(message)
@@ -167,7 +186,8 @@ export class Codec {
   }
 
   /**
-   * Encodes a message for TCP. A push/pull leaves out its last records above 4096 records or 4 MiB.
+   * Encodes a message for TCP. If a push/pull would exceed 4096 records or 4 MiB, its last records
+   * are left out.
    */
   encodeExchange(message: ExchangeMessage): Buffer {
     const body = encodeBody(message.type === 'push-pull' ? withinLimits(message) : message)
@@ -175,8 +195,8 @@ export class Codec {
   }
 
   /**
-   * Encodes a ping that claims all protocol versions, so that any peer responds. The head of the
-   * response has the peer's versions.
+   * Encodes a ping whose header claims support for all protocol versions, so that a peer of any
+   * version responds. The header of the response shows which versions the peer supports.
    */
   encodeVersionCheck(ping: Ping): Buffer {
     return this.#head(0, HIGHEST_VERSION).u8(MessageType.ping).block(encodeBody(ping)).toBuffer()

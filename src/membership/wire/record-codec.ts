@@ -27,7 +27,7 @@ const FLAG_WITHDRAWN = 8
 
 export const name = checked(text, 'a name', (value) => value !== '' && Buffer.byteLength(value) <= MAX_NAME_BYTES)
 export const ordinal = checked(u48, 'a generation or incarnation', (value) => value < MAX_ORDINAL)
-/** The layout of bytes after a 16-bit length. */
+/** The wire layout of a byte string with a 16-bit length prefix. */
 export const shortBlock: Layout<Buffer> = {
   write: (writer, bytes) => writer.u16(bytes.length).raw(bytes),
   read: (reader) => reader.raw(reader.u16()),
@@ -51,7 +51,8 @@ const RECORD = struct<Omit<MemberRecord, 'meta'>>({
   generation: ordinal,
   processId: u32,
   incarnation: ordinal,
-  // An unknown state counts as alive. Ignoring the record would keep the member from joining.
+  // A state that only a newer version knows is decoded as `alive`. Rejecting the record instead
+  // would keep that member from joining.
   state: {
     write: (writer, state) => writer.u8(STATES.indexOf(state)),
     read: (reader) => STATES[reader.u8()] ?? 'alive',
