@@ -5,15 +5,16 @@
  * responses to calls.
  *
  * Calls use the connection that this member has opened, and arrive in order. Batches of forwarded
- * operations need no order. A batch therefore joins responses that are about to leave on the
- * connection of the other member. Two members that forward to each other then need half as many
- * messages.
+ * operations need no order. So if responses are about to be sent on the connection that the other
+ * member has opened, a batch is sent along with them. Two members that forward to each other then
+ * need half as many messages.
  *
  * A call fails with `unreachable` if it was certainly not sent, `lost` if it may have arrived
  * (broken connection or timeout), `busy` if too much is queued for the member (backpressure), and
- * `refused` if the receiver does not know the kind or cannot read the body. A body that exceeds a
- * message fails with `too large` before it is sent, and a response with `response too large` after
- * the request was executed. Other calls on the connection are not affected.
+ * `refused` if the receiver does not know the kind or cannot read the body. A request that exceeds
+ * the size limit of a message fails with `too large` before it is sent. If the response exceeds
+ * that limit, the call fails with `response too large`, although the request was executed. Other
+ * calls on the connection are not affected.
  */
 
 import assert from 'node:assert/strict'
@@ -26,9 +27,10 @@ import { MAX_MESSAGE_BYTES } from './transport.ts'
 
 export type CallFailure = 'unreachable' | 'lost' | 'busy' | 'refused' | 'too large' | 'response too large'
 /**
- * The callback of a call. It is called once, in a later turn unless the call fails with
- * `unreachable`, `busy` or `too large`. The body is valid until the callback returns. If the
- * callback throws a `MalformedError`, it is called again with `lost`.
+ * The callback of a call to another member. The failures `unreachable`, `busy` and `too large` may
+ * be reported synchronously, and all other results come in a later turn of the event loop. The body
+ * is valid until the callback returns. The callback is called once, unless it throws a
+ * `MalformedError`: it is then called again with `lost`.
  */
 export type CallDone = (failure: CallFailure | null, body: Buffer | null) => void
 /**
@@ -47,14 +49,18 @@ type Shape = (typeof Shape)[keyof typeof Shape]
 const HEADER_BYTES = 10
 const MAX_BODY_BYTES = MAX_MESSAGE_BYTES - HEADER_BYTES
 
-/** A message that would grow beyond this size is sent before the end of the turn. */
+/**
+ * Calls are normally collected and sent as one message at the end of the turn. If the message would
+ * grow beyond this size, it is sent at once.
+ */
 const FLUSH_BYTES = 1024 * 1024
 /** Limit for the bytes queued for one member. Further calls fail with `busy`. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024
 const OUTBOX_BYTES = 4096
 /**
- * An incoming connection is closed if a batch that was sent on it has no response for this time.
- * Keepalive pings close an outgoing connection within the same time (grpc.ts).
+ * A batch of forwarded requests may be sent on a connection that the peer has opened. If the batch
+ * gets no response within this time, that connection is closed. Keepalive pings detect a dead
+ * outgoing connection within the same time (grpc.ts).
  */
 const SILENT_MS = 3000
 
@@ -102,12 +108,15 @@ export class Calls implements LinkUser {
     return this.#outboxes.has(name)
   }
 
-  /** Whether the member has opened a connection to this one. */
+  /** Whether the named peer has an open connection to this member. */
   isReachedBy(name: string): boolean {
     return this.#accepted.has(name)
   }
 
-  /** The generation of the member's process that this member has an outgoing connection to. */
+  /**
+   * Returns the generation of the named peer's process at the other end of the outgoing connection,
+   * or `undefined` if there is no such connection.
+   */
   identityOf(name: string): number | undefined {
     return this.#outboxes.get(name)?.peer.generation
   }
@@ -132,8 +141,9 @@ export class Calls implements LinkUser {
   }
 
   /**
-   * Chooses the connection for a batch: an incoming one from the same process that has responses to
-   * send anyway, or else the outgoing one, `dialled`.
+   * Chooses the connection for a batch of forwarded requests. If a connection that the same peer
+   * has opened has responses waiting to be sent, the batch shares their message. Otherwise it uses
+   * the outgoing connection, `dialled`.
    */
   #responding(dialled: Outbox): Outbox {
     const { name, generation } = dialled.peer
@@ -162,8 +172,8 @@ export class Calls implements LinkUser {
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
-        // Calls on the member's incoming connections fail too, because it may be dead while these
-        // still look open.
+        // Also fail the calls that were sent on connections that the peer has opened. The peer may
+        // be dead although those connections still look open.
         for (const accepted of this.#accepted.get(link.peer.name) ?? []) accepted.abandonCalls()
       },
     }
@@ -224,7 +234,10 @@ export class Calls implements LinkUser {
   }
 }
 
-/** The calls and responses of this turn for one connection, and the callbacks of pending calls. */
+/**
+ * The sending side of one connection: it collects the calls and responses of the current turn into
+ * one message, and keeps the callbacks of calls that await a response.
+ */
 class Outbox {
   readonly #link: Link
   readonly #side: 'dialled' | 'accepted'
@@ -234,8 +247,8 @@ class Outbox {
   readonly #writer = new ByteWriter(OUTBOX_BYTES)
   readonly #pending = new Map<number, Pending>()
   /**
-   * One timer serves the deadlines of all calls. It may be set for a call that has its response by
-   * now.
+   * A single timer handles the timeouts of all calls on this connection. It is not cancelled when a
+   * call gets its response, so it may fire when no call is due.
    */
   #timer: Timer | null = null
   #timerMs = Number.POSITIVE_INFINITY

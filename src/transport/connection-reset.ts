@@ -1,16 +1,17 @@
 /**
  * Connection reset: ends a connection so that nothing more arrives at its other end.
  *
- * After a normal close, the kernel goes on sending for minutes. A write that was repeated around a
- * broken link would arrive again when the link works, and replace later values. A reset discards
- * the unsent bytes (RFC 9293, section 3.10.5).
+ * After a normal close, the kernel goes on sending for minutes. Suppose that a write is stuck on a
+ * broken link, and is retried over another path. When the link recovers, the first copy would
+ * arrive too, and overwrite newer values. A reset discards the unsent bytes (RFC 9293, section
+ * 3.10.5).
  */
 import type { Http2Session } from 'node:http2'
 import type { Socket } from 'node:net'
 
 /**
- * Ends the session's connection with a TCP reset. Does nothing if it is closing already, because
- * the reset would fail and leave it open.
+ * Ends the HTTP/2 session's connection with a TCP reset. Does nothing if the connection is already
+ * closing, because a reset would then fail and leave the socket open.
  */
 export function reset(session: Http2Session): void {
   if (session.destroyed || !session.socket?.writable) return
@@ -20,8 +21,8 @@ export function reset(session: Http2Session): void {
 }
 
 /**
- * Makes the session end with a TCP reset. `destroy` is wrapped because grpc-js has no option for
- * this, and a session emits no event before its socket is closed.
+ * Makes the HTTP/2 session send a TCP reset whenever it is destroyed. This wraps `destroy`, because
+ * grpc-js has no option for it, and a session emits no event before it closes its socket.
  */
 export function resetAtEnd(session: Http2Session): void {
   const destroy = session.destroy.bind(session)

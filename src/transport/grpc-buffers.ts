@@ -13,8 +13,8 @@ import { garbage } from '../lib/garbage.ts'
 
 const HEADER_BYTES = 5
 /**
- * The buffers of smaller messages are left to the garbage collector, because Node may cut them from
- * a shared pool.
+ * Only the buffers of messages of at least this size are freed explicitly. Node may allocate
+ * smaller buffers from a shared pool, so those are left to the garbage collector.
  */
 const MIN_BYTES = 32 * 1024
 
@@ -22,8 +22,8 @@ type Written = (error?: Error | null) => void
 
 /**
  * Frees the stream's large buffers as soon as gRPC has used them. This adds a `data` listener,
- * which starts the flow, so gRPC must add its own before the current code returns to the event
- * loop.
+ * which puts the stream into flowing mode. So gRPC must add its own listener before control returns
+ * to the event loop, or it would miss data.
  */
 export function discardUsedBuffers(stream: Duplex): void {
   discardSent(stream)

@@ -4,8 +4,8 @@
  * and read in place. Decoding it with a protobuf library costs five times as much.
  *
  * By default, grpc-js keeps dead connections for minutes, waits up to 120 s between attempts, and
- * shares one connection for equal targets. The options below change that. `queuedBytes` counts what
- * the stream has not sent, because grpc-js does not limit its queue.
+ * shares one connection between all clients of the same address. The options below change that.
+ * `queuedBytes` counts what the stream has not sent, because grpc-js does not limit its queue.
  *
  * With member keys, connections use TLS (stream-security.ts). Anybody can connect to this port.
  * Until a connection has identified itself, it is untrusted and may send only a few KiB. grpc-js
@@ -58,9 +58,9 @@ const HEADER_BYTES = 6
 const MIN_POOLED_BYTES = 2048
 
 /**
- * The connections to a member that has left are closed this far apart. Closing one costs grpc-js
- * some ms of CPU time, and requests should not wait for all of them and for the new cluster view at
- * once.
+ * When a member has left, the connections to it are closed one at a time, this many ms apart.
+ * Closing one takes grpc-js a few ms of CPU time. Closing all at once, just when the cluster view
+ * is recomputed too, would delay requests.
  */
 const HANG_UP_MS = 100
 
@@ -73,9 +73,11 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
   'grpc.use_local_subchannel_pool': 1,
-  // Nothing reads the channelz statistics, which allocate a `Date` for each message.
+  // Channelz is turned off, because nothing reads its statistics and it allocates a `Date` for each
+  // message.
   'grpc.enable_channelz': 0,
-  // The variable `http_proxy` would otherwise route streams through a proxy.
+  // Proxies are turned off, so that the environment variable `http_proxy` does not affect the
+  // streams between members.
   'grpc.enable_http_proxy': 0,
   'grpc.max_receive_message_length': MAX_MESSAGE_BYTES + HEADER_BYTES,
   'grpc.max_send_message_length': MAX_MESSAGE_BYTES + HEADER_BYTES,
@@ -83,16 +85,18 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
 }
 
 /**
- * The accepting side pings rarely. Its pings only free a broken stream, which the dialling side
- * notices and replaces.
+ * The accepting side sends keepalive pings only rarely. It needs them just to release dead
+ * connections, because it is the dialling side that must detect a broken stream quickly and replace
+ * it.
  */
 const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepalive_time_ms': 10_000 }
 
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
 /**
- * Called once when a stream has ended. The cause is `broken` if this member did not close it,
- * `left` if it closed it because the other member has left, and `closed` otherwise.
+ * Called once when a stream has ended. The cause is `left` if the local member closed the stream
+ * because the peer has left the cluster, and `closed` if it did so for another reason. It is
+ * `broken` if the local member did not close the stream.
  */
 type Release = (cause: 'broken' | 'closed' | 'left') => void
 
@@ -141,7 +145,10 @@ export class GrpcStreams implements StreamTransport {
    * TLS is required.
    */
   readonly #plaintext = new Set<Address>()
-  /** The delayed closings of connections to members that have left. One runs every `HANG_UP_MS`. */
+  /**
+   * A queue of functions that each close one connection to a member that has left. One function is
+   * called every `HANG_UP_MS`.
+   */
   readonly #hangUps: (() => void)[] = []
   readonly #hangUpLater: () => void
   #accept: AcceptStream | null = null
@@ -215,8 +222,8 @@ export class GrpcStreams implements StreamTransport {
       isConnected = true
     })
     const stream = this.#track(call, handlers, (cause) => {
-      // Only a connected, drained stream may be closed later. Any other would still send its
-      // messages in the meantime.
+      // Closing the connection may be delayed only if it is established and has nothing left to
+      // send. Otherwise it would go on delivering messages after the stream was closed.
       const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
       if (cause === 'broken') client.close()
       else if (cause === 'closed' || !mayWait) hangUp()
@@ -238,8 +245,8 @@ export class GrpcStreams implements StreamTransport {
   }
 
   /**
-   * If the call fails without a response, switches the next attempt at this address between TLS and
-   * plaintext.
+   * Chooses between TLS and plaintext for the next connection to this address. If this call fails
+   * before it has received any data, the next connection tries the other mode.
    */
   #chooseNext(call: Duplex, to: Address, wasSecure: boolean): void {
     const failed = (): void => {
@@ -257,13 +264,13 @@ export class GrpcStreams implements StreamTransport {
     if (session === undefined || session.destroyed || session.socket.localPort !== this.#port) return
     const connection = this.#connections.get(nameOf(session.socket))
     if (connection === undefined) return
-    // Compression is disabled. Members do not use it, and a few compressed bytes from a stranger
-    // could expand to the largest message.
+    // Compression is disabled. Members do not use it, and an attacker could send a few compressed
+    // bytes that expand to a message of the maximum size.
     headers['grpc-encoding'] = 'identity'
     if (connection.session !== null) return
     connection.session = session
-    // The stream is watched only after gRPC has added its listeners, because the first `data`
-    // listener starts the flow.
+    // `#watch` is called only after gRPC has added its own listeners to the stream. The first
+    // `data` listener puts the stream into flowing mode, so gRPC could otherwise miss data.
     session.on('stream', (opened: ServerHttp2Stream) => this.#watch(opened, connection.socket))
   }
 
@@ -356,7 +363,9 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
       if (over) return
       const { length } = message
       queuedBytes += length
-      // If the stream breaks, the pooled memory is not returned, but left to the garbage collector.
+      // A large message is copied into pooled memory, unless its buffer has free space for the
+      // header. If the stream breaks, that memory is not returned to the pool, and the garbage
+      // collector frees it.
       const pooled = headroom >= HEADER_BYTES || length < MIN_POOLED_BYTES ? null : memory.allocate(length)
       pooled?.set(message)
       call.write(pooled === null ? encodePayload(message, headroom) : encodePayload(pooled, MESSAGE_HEADROOM), () => {
@@ -396,8 +405,9 @@ function loadMethods(): Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> {
 const PAYLOAD_TAG = 0x0a
 
 /**
- * Wraps the payload in a protobuf message. If the `headroom` free bytes before it are enough for
- * the header, the header is written there and the payload is not copied.
+ * Wraps the payload in a protobuf message. `headroom` is the number of unused bytes before the
+ * payload in its underlying buffer. If they suffice for the protobuf header, the header is written
+ * there and the payload is not copied.
  */
 export function encodePayload(payload: Buffer, headroom: number = 0): Buffer {
   let lengthBytes = 1

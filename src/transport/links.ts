@@ -34,8 +34,9 @@ export interface Link {
   readonly peer: PeerIdentity
   readonly channel: Channel
   /**
-   * Queues a message. If its buffer has `headroom` free bytes before it, the message is not copied,
-   * and must not change until the peer has acknowledged it.
+   * Queues a message for sending. `headroom` is the number of unused bytes before the message in
+   * its underlying buffer. If they suffice for the transport's header, the message is sent without
+   * a copy, and must not change until the peer has acknowledged it.
    */
   send(message: Buffer, headroom?: number): void
   readonly queuedBytes: number
@@ -82,8 +83,9 @@ const Handshake = { Accepted: 0, Refused: 1 } as const
  */
 type Refusal = 'another cluster' | 'another protocol' | 'another member, or another generation of it' | 'no hello'
 /**
- * Both handshake messages are padded, so that a path that loses large packets opens no stream. A
- * hello may have only a few KiB (grpc.ts), but the response exceeds even a jumbo frame.
+ * Both handshake messages are padded, so that the handshake fails on a network path that loses
+ * large packets. The first message (the hello) must stay within the few KiB allowed for untrusted
+ * connections (grpc.ts). The response is larger than even a jumbo frame.
  */
 const HELLO_PADDING = Buffer.alloc(2000)
 const WELCOME_PADDING = Buffer.alloc(ABOVE_ANY_MTU_BYTES)
@@ -94,7 +96,7 @@ export class Links {
   readonly #options: LinksOptions
   readonly #users = new Map<Channel, LinkUser>()
   readonly #peers = new Map<string, PeerLinks>()
-  /** Incoming streams, which are closed by `close`. */
+  /** The open incoming streams, kept so that `close` can close them. */
   readonly #accepted = new Set<MessageStream>()
   #closed = false
 
@@ -111,8 +113,8 @@ export class Links {
   }
 
   /**
-   * Keeps links to this process of a member. Links to an earlier process or another address are
-   * closed.
+   * Opens links to the given peer process, and reopens them whenever they break. Existing links to
+   * an earlier process of that member, or to another address, are closed.
    */
   keep(peer: PeerIdentity, address: Address): void {
     if (this.#closed) return
@@ -123,8 +125,8 @@ export class Links {
   }
 
   /**
-   * Closes the outgoing links to a member. If it `hasLeft`, their connections may end a little
-   * later.
+   * Closes the outgoing links to the named member. `hasLeft` means that the member has left the
+   * cluster, so the underlying connections may be closed a little later.
    */
   drop(name: string, hasLeft: boolean = false): void {
     this.#peers.get(name)?.close(hasLeft)

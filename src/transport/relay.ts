@@ -6,8 +6,8 @@
  * the failure. It never repeats a call or forwards an envelope, so a call uses at most two
  * connections and is executed at most once. Failures have the same meaning as for direct calls.
  *
- * Only members that are not suspected are called in this way. The connections of a crashed member
- * may still look open.
+ * Calls are relayed only to members that are not suspected, because the relay's connection to a
+ * crashed member may still look open.
  *
  * A relay that could not forward a call is not used again for that receiver for `AVOID_RELAY_MS`.
  */
@@ -29,8 +29,8 @@ const MARGIN_MS = 50
 const MAX_TIMEOUT_MS = 60_000
 
 /**
- * The first byte of a relay's response is `SUCCEEDED`, followed by the receiver's response, or an
- * index into `FAILURES`.
+ * The first byte of a relay's response is the result. `SUCCEEDED` is followed by the response of
+ * the final receiver. Any other value is an index into `FAILURES`.
  */
 const SUCCEEDED = 0
 const FAILURES: readonly (CallFailure | null)[] = [
@@ -66,8 +66,8 @@ export class Relay {
   /** For each receiver: the relay that its last successful call went through. */
   readonly #lastRelays = new Map<string, string>()
   /**
-   * For each pair of a relay and a receiver that it could not reach: when the pair may be tried
-   * again.
+   * For each relay that has failed to reach a receiver: when that relay may be used for that
+   * receiver again, in monotonic ms. The key consists of both names.
    */
   readonly #avoidedUntilMs = new Map<string, number>()
   #relayedTotal = 0
@@ -87,7 +87,10 @@ export class Relay {
     this.#calls.handle(kind, handler)
   }
 
-  /** Like `Calls.call`, directly or through another member. */
+  /**
+   * Sends a request to a member, like `Calls.call`. If there is no direct connection, the request
+   * is relayed through a third member.
+   */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
     if (this.#calls.isOpen(name)) {
       this.#calls.call(name, kind, body, timeoutMs, done, now)
@@ -123,8 +126,9 @@ export class Relay {
       .toBuffer()
     this.#calls.call(via, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, response) => {
       if (response === null) {
-        // A relay that has refused the envelope has not forwarded the call, so it was certainly not
-        // executed.
+        // `refused` here means that the relay itself has rejected the request, so it has not
+        // forwarded it. This is reported as `unreachable`, which tells the caller that the call was
+        // certainly not executed.
         done(failure === 'refused' ? 'unreachable' : failure, null)
         return
       }
@@ -167,8 +171,8 @@ export class Relay {
   }
 
   /**
-   * On the relay: forwards the call in an envelope, and passes on its result. Throws a
-   * `MalformedError` if the envelope is invalid.
+   * Runs on the relay: unpacks the call from the envelope, forwards it to its receiver, and
+   * responds with the result. Throws a `MalformedError` if the envelope is invalid.
    */
   #forward(envelope: Buffer, respond: (response: Buffer) => void): void {
     const reader = new ByteReader(envelope)
@@ -177,8 +181,8 @@ export class Relay {
     const kind = reader.u8()
     const timeoutMs = Math.min(reader.u32(), MAX_TIMEOUT_MS)
     const body = reader.block()
-    // The generation must match, because another process of that member lacks the state that the
-    // call refers to.
+    // The call is forwarded only to the exact process that it names. If the receiver has restarted,
+    // its new process lacks the state that the call refers to.
     const isAlive = [...this.#others()].some((other) => other.name === name && other.generation === generation)
     if (kind === CallKind.Relay || !isAlive || this.#calls.identityOf(name) !== generation) {
       respond(encodeFailure('unreachable'))

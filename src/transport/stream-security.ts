@@ -9,10 +9,12 @@
  * its sender, is rejected there (RFC 9257, section 4.1).
  *
  * Certificates of a company's own authority can take the place of the pre-shared keys. They must
- * have the DNS name of the members, because the authority may issue others.
+ * contain the DNS name of the members, because the same authority may also issue certificates for
+ * other purposes.
  *
- * As for gossip, the first key proves this member, and all keys are accepted. A running cluster
- * starts with `required` false: members use TLS with those that support it and accept plaintext.
+ * As for gossip, a member authenticates itself with the first key, and all keys are accepted. A
+ * running cluster starts with `required` false: members use TLS with those that support it and
+ * accept plaintext.
  */
 import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
@@ -31,10 +33,12 @@ import type { SecretKeys } from '../lib/secret-keys.ts'
 
 const TLS = {
   minVersion: 'TLSv1.3',
-  // Pre-shared keys need a cipher with SHA-256. The default would be ChaCha20, which is slower.
+  // Pre-shared keys need a cipher suite with SHA-256. Without this setting, TLS would choose
+  // ChaCha20, which is slower than AES.
   ciphers: 'TLS_AES_128_GCM_SHA256',
   ALPNProtocols: ['h2'],
-  // Session tickets are disabled, because a resumed session would outlive the removal of its key.
+  // Session tickets are disabled, because a peer could use a ticket to resume its session after its
+  // key has been removed.
   secureOptions: constants.SSL_OP_NO_TICKET,
   // TLS calls this only if the server presents a certificate. That is an error, because the server
   // must prove that it has the member key.
@@ -61,7 +65,7 @@ export class StreamSecurity {
   #own: MemberCertificate | null
   #server: Server | null = null
 
-  /** With `null` for the keys, all connections use plaintext. */
+  /** If `keys` is `null`, all connections use plaintext. */
   constructor(keys: SecretKeys | null, required: boolean, own: MemberCertificate | null = null) {
     if (keys !== null) this.replace(keys)
     this.required = required

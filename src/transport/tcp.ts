@@ -3,8 +3,10 @@
  *
  *     message   length u32 | bytes, at most 4 MiB
  *
- * The length is checked when it arrives, and memory is allocated as bytes arrive. Incoming
- * connections are limited as untrusted ones. `from` has an ephemeral port and identifies nobody.
+ * The length is checked when it arrives, and memory is allocated as bytes arrive. Anybody can
+ * connect, so the number, the duration and the received bytes of incoming connections are limited
+ * (untrusted-connections.ts). The sender's address that the handler gets has an ephemeral port, so
+ * it does not identify a member.
  */
 
 import { once } from 'node:events'
@@ -58,8 +60,8 @@ export class TcpExchanges implements ExchangeTransport {
   async listen(): Promise<void> {
     this.#server.listen({ host: this.#options.host, port: this.#options.port })
     await once(this.#server, 'listening')
-    // Errors of `accept`, such as too many open files, are ignored here. The exchange fails at the
-    // other side.
+    // Errors in accepting a connection, such as too many open files, are ignored. The connecting
+    // member sees its exchange fail.
     this.#server.on('error', () => {})
   }
 

@@ -16,7 +16,10 @@ import type { Done } from '../model/errors.ts'
  */
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 
-/** A message of this size needs a packet of full size, even with jumbo frames. */
+/**
+ * A message size that exceeds every common MTU, even that of jumbo frames. Such a message is sent
+ * in at least one packet of the maximum size.
+ */
 export const ABOVE_ANY_MTU_BYTES = 10_000
 
 /** `host:port`. An IPv6 host is in brackets. */
@@ -24,8 +27,8 @@ export type Address = string
 
 export interface PacketTransport {
   /**
-   * Larger packets are rejected with a `RangeError`, because a packet must fit into one Ethernet
-   * frame.
+   * The maximum size of a packet, chosen so that it fits into one Ethernet frame. `send` throws a
+   * `RangeError` for a larger packet.
    */
   readonly maxPacketBytes: number
   /** Sends a packet, best effort. A network error counts as a lost packet. */
@@ -35,8 +38,8 @@ export interface PacketTransport {
 }
 
 /**
- * The host is reachable, but nothing listens at the port. A firewall that rejects connections
- * causes the same error.
+ * The error for a refused connection: the host is reachable, but nothing listens at the port. A
+ * firewall that rejects connections causes the same error.
  */
 export class RefusedError extends Error {}
 
@@ -47,8 +50,8 @@ export interface ExchangeTransport {
    */
   exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void
   /**
-   * Sets the single handler. It responds by calling `respond` once. Otherwise the exchange times
-   * out.
+   * Sets the only handler for incoming exchanges. The handler must call `respond` once, or the
+   * sender's exchange times out.
    */
   onExchange(handle: (message: Buffer, from: Address, respond: (response: Buffer) => void) => void): void
 }
@@ -60,18 +63,20 @@ export const CHANNELS: readonly Channel[] = ['request', 'replication']
 
 export interface MessageStream {
   /**
-   * Queues a message. Messages arrive in order, and none is lost while the stream is open. Without
-   * an open stream, the message is dropped. It is copied before this function returns, unless
-   * `headroom` is given: then the buffer has this many free bytes before the message, and must not
-   * change until the receiver has acknowledged the message or the stream has ended.
+   * Queues a message. Messages arrive in order, and none is lost while the stream is open. If the
+   * stream is not open, the message is dropped. The message is copied before this function returns,
+   * unless `headroom` is given. `headroom` is the number of unused bytes before the message in its
+   * underlying buffer. With it, the buffer must not change until the receiver has acknowledged the
+   * message or the stream has ended.
    */
   send(message: Buffer, headroom?: number): void
   /** Bytes that were queued and not sent yet. */
   readonly queuedBytes: number
   /**
-   * Closes the stream without calling `closed`. May be called twice. The request channel discards
-   * its unsent messages, also when it breaks, because their calls may be repeated over another
-   * path. If the other member `hasLeft`, it executes nothing, so the connection may end later.
+   * Closes the stream without calling the handler `closed`. May be called twice. A request stream
+   * discards its unsent messages when it is closed or breaks, because those calls may be retried
+   * over another path. `hasLeft` means that the peer has left the cluster and executes nothing
+   * more, so the connection need not be closed at once.
    */
   close(hasLeft?: boolean): void
 }
@@ -86,8 +91,8 @@ export interface MessageStreamHandlers {
 }
 
 /**
- * Called for each incoming stream. Returns its handlers. Until `introduced` is called, the other
- * side is unknown and may send only a short message.
+ * Called for each incoming stream, and returns the handlers for it. The callee calls `introduced`
+ * once the peer has identified itself. Until then, the peer may send only a short message.
  */
 export type AcceptStream = (stream: MessageStream, channel: Channel, introduced: () => void) => MessageStreamHandlers
 

@@ -37,7 +37,7 @@ export class UdpPackets implements PacketTransport {
     this.#isIPv6 = isIPv6(options.host)
     this.#socket = createSocket({ type: this.#isIPv6 ? 'udp6' : 'udp4' })
     this.#socket.on('message', (packet, { address, port }) => {
-      // Longer packets are dropped, because members never send them.
+      // A packet above the size limit is dropped, because no member sends such packets.
       if (this.#state === 'bound' && packet.length <= MAX_PACKET_BYTES)
         this.#receive?.(packet, formatAddress(address, port))
     })
@@ -52,7 +52,8 @@ export class UdpPackets implements PacketTransport {
     try {
       this.#socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES)
     } catch {
-      // Some kernels fail instead of granting less. The default size is used then.
+      // Some kernels report an error instead of granting a smaller buffer. The socket then keeps
+      // its default buffer size.
     }
     this.#state = 'bound'
   }
