@@ -36,7 +36,7 @@ export class ClockSync {
     parts.hybrid.settled = false
   }
 
-  /** Whether the initial time is decided. Until then, the member creates no stamps. */
+  /** Whether this member has chosen its initial cluster time. Until then, it creates no stamps. */
   get settled(): boolean {
     return this.#time.settled
   }

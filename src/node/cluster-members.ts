@@ -25,8 +25,8 @@ export interface ClusterMembersOptions {
    */
   readonly startWaitMs: number
   /**
-   * Whether discovery knows all expected members, as with Kubernetes. Members with other names do
-   * not return.
+   * Whether discovery knows all expected members, as it does with Kubernetes. An absent member that
+   * discovery does not list is then assumed never to return.
    */
   readonly usesKubernetes: boolean
   /** How long an absent member stays on the ring. Default: `REJOIN_GRACE_MS`. */
@@ -46,8 +46,8 @@ export class ClusterMembers implements Members {
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
   /**
-   * For each process that gossip does not know, by name and generation: when `isGone` was first
-   * asked about it.
+   * For each process that gossip does not know, by name and generation: when it was first asked
+   * about, in monotonic ms. After `UNKNOWN_PROCESS_MS`, `isGone` reports such a process as ended.
    */
   readonly #unknownSinceMs = new Map<string, number>()
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
@@ -106,7 +106,10 @@ export class ClusterMembers implements Members {
     return this.#ring.names(this.#clock.now()).join() !== this.#viewedNames
   }
 
-  /** Creates `view`. Members that do not support the feature level get no slots. */
+  /**
+   * Recomputes the cluster view, and stores it in `view`. Members that do not support the cluster's
+   * feature level get no slots.
+   */
   refreshView(leaving: boolean, featureLevel: FeatureLevel): void {
     const self = this.#membership.self()
     const present: Presence[] = [{ name: self.name, generation: self.generation, leaving }]
@@ -135,8 +138,9 @@ export class ClusterMembers implements Members {
       isScaledDown: (name) => this.#ring.isUnwanted(name),
       runningCount: this.#snapshot.candidates.filter(({ isStopped }) => !isStopped).length,
       replicas: this.#options.replicas,
-      // Zones come from gossip only, because members hear from Kubernetes at different times. An
-      // absent member keeps its last zone.
+      // Zones are taken from gossip, not from Kubernetes, because members hear from Kubernetes at
+      // different times and would compute different rings. An absent member keeps its last known
+      // zone.
       zoneOf: (name) => (name === self.name ? self : this.#membership.member(name))?.meta.zone ?? '',
     })
   }
@@ -159,8 +163,9 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether this member may serve without meeting another one: none is expected, the expected ones
-   * do not run, or they could not be reached for `startWaitMs`.
+   * Whether this member may start serving without having met another member. That is so if no other
+   * member is expected, if the expected members are not running, or if they could not be reached
+   * for `startWaitMs`.
    */
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
@@ -186,8 +191,8 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether a member is not live that may be running or is expected to return soon. The feature
-   * level that it supports is then unknown.
+   * Whether some member is not live, although it may be running or is expected to return soon. It
+   * is then unknown which feature level that member supports.
    */
   isAnyMissing(): boolean {
     if (!this.#membership.joined && !this.mayStartAlone()) return true
@@ -215,14 +220,14 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Selects, from `others` and the expected names, the members that are not live but may be
-   * running.
+   * Returns the members that may be running although gossip does not show them as live. The names
+   * in `others` and the names that discovery expects are considered.
    */
   #mayRun(others: readonly string[]): string[] {
     const { candidates, wanted } = this.#snapshot
     const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    // A restored member also waits for pods that have not started yet, because their disks may have
-    // entries that it lacks.
+    // A member that has restored its data from disk also waits for pods that have not started yet,
+    // because their disks may have entries that it lacks.
     if (this.isRestored) notRunning.clear()
     else if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)

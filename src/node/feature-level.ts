@@ -24,8 +24,8 @@ export interface FeatureLevelParts {
   /** The highest level that this member supports. */
   readonly supportedLevel: number
   /**
-   * The feature level that is recorded in the data directory. 0 without one, and while the member
-   * waits for the others.
+   * Returns the feature level that is recorded in the data directory. Returns 0 if there is no data
+   * directory, and also while this member still waits for other members to start.
    */
   readonly restoredLevel: () => number
 }
@@ -48,7 +48,7 @@ export class FeatureLevel {
     return this.#level > this.#parts.supportedLevel
   }
 
-  /** Whether the member supports the level in use. */
+  /** Whether the given member supports the feature level that is in use. */
   isSupportedBy({ meta }: Member): boolean {
     return meta.maxFeatureLevel >= this.#level
   }

@@ -64,8 +64,8 @@ export class NodeClusterInfo implements ClusterInfo {
     const { leaving, membership, advertiseDomain } = this.#parts
     const describe = (member: Member): ClusterMember => clusterMember(member, advertiseDomain)
     const self = describe(membership.self())
-    // This member's `leaving` and `ports` are taken from here, because membership may not have
-    // published them yet.
+    // For the local member, `leaving` and `ports` come from local state, because its gossip record
+    // may not have the latest values yet.
     return [{ ...self, leaving: leaving(), ports: this.#ports }, ...membership.members().map(describe)]
   }
 
@@ -115,8 +115,8 @@ export class NodeClusterInfo implements ClusterInfo {
     )
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
-    // An existing seed is removed first, so that it forgets its former member and admits the one
-    // that has the address now.
+    // If the address is already a seed, it is removed and added again. A seed admits only the first
+    // member found at its address, and a different member may have that address now.
     this.removeSeed(address)
     for (const oldest of this.#registered)
       if (this.#registered.size >= MAX_REGISTERED_SEEDS) this.#registered.delete(oldest)

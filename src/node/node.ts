@@ -73,7 +73,10 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly advertiseDomain?: string | null
   /** Whether a member without a majority still serves writes, or refuses them. */
   readonly partition: 'serve' | 'refuse'
-  /** A bit for each database that is not sharded. Applies to the whole process. Default: 0. */
+  /**
+   * A bit mask of the databases that are not sharded. The setting applies to the whole process.
+   * Default: 0.
+   */
   readonly unshardedDatabases?: number
   readonly podUid: string
   readonly zone: string
@@ -89,8 +92,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   /** When a write is acknowledged if its client names no mode. Default: `AckMode.Local`. */
   readonly ack?: AckMode | undefined
   /**
-   * Minimum age of tombstones before they are purged. Default: `TOMBSTONE_MS`. A write that is
-   * repeated within this time does not undo a deletion.
+   * Minimum age of a tombstone before it is purged. Within this time, a repeated or delayed write
+   * cannot undo the deletion. Default: `TOMBSTONE_MS`.
    */
   readonly tombstoneMs?: number
 }
@@ -106,8 +109,8 @@ export interface NodeParts {
   /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
   /**
-   * Called when this member was scaled down and is expected again. It must stop gracefully and be
-   * restarted.
+   * Called when Kubernetes expects this member again after a scale-down had removed it. The member
+   * must then stop gracefully and be restarted.
    */
   readonly scaledUpAgain: () => void
 }
@@ -121,7 +124,10 @@ export interface NodeStats {
   readonly calls: CallsStats
   readonly time: TimeStats
   readonly relay: RelayStats
-  /** Number of live members that gossip reaches and streams do not. */
+  /**
+   * The number of members that are live according to gossip, but to which no working streams can be
+   * opened.
+   */
   readonly unreachedMembers: number
   readonly draining: boolean
   readonly featureLevel: number
@@ -349,8 +355,8 @@ export class Node {
   }
 
   /**
-   * True if no other member can reach this one and it has no slots. That happens when it has
-   * started alone, and the others have taken over its slots.
+   * Whether this member was left out of the cluster: it has started alone, the other members cannot
+   * connect to it, and they have taken over all its slots.
    */
   get #isLeftOut(): boolean {
     return this.#reach.isUnreachable && this.#replication.stats().primarySlots === 0
@@ -382,8 +388,9 @@ export class Node {
   }
 
   /**
-   * Begins to transfer all slots, while the member still serves requests. `decommissioned` means
-   * that it will not return. A later call may add that.
+   * Begins to transfer all slots to other members, while this member still serves requests.
+   * `decommissioned` means that this member will not return. A second call can change that from
+   * false to true.
    */
   leave(decommissioned: boolean): void {
     if (this.#leaving && (this.#decommissioned || !decommissioned)) return
@@ -398,7 +405,10 @@ export class Node {
     this.#refreshView()
   }
 
-  /** Ends the pacing of slot transfers, so that a stopping member finishes in time. */
+  /**
+   * Turns off the rate limit for slot transfers, so that a stopping member hands over all its slots
+   * in time.
+   */
   hurry(): void {
     this.#replication.hurry()
   }
@@ -517,8 +527,8 @@ export class Node {
   }
 
   /**
-   * Takes note of the entries that persistence has loaded into the store. Must be called before
-   * `start`.
+   * Tells the clock and replication about the entries that persistence has loaded into the store.
+   * Must be called before `start`.
    */
   restored(): void {
     this.#members.isRestored = this.#store.highestStamp.ms > 0
@@ -547,8 +557,9 @@ export class Node {
   }
 
   /**
-   * Records the removal of an invalidated entry. Flushed entries are not recorded, because they
-   * would displace all other records, and the rule of the flush explains their misses.
+   * Records that an invalidation has removed the entry, so that a later miss can be explained.
+   * Entries removed by a flush of their database are not recorded. They would displace all other
+   * records, and the flush's invalidation rule already explains their misses.
    */
   #noteInvalidation(entry: Entry): void {
     const { key, keyStart, keyEnd, ms } = entry
@@ -665,8 +676,9 @@ export class Node {
   }
 
   /**
-   * Handles what Kubernetes says about this pod. A member that was scaled down cannot take its
-   * slots back, so it restarts when it is expected again.
+   * Starts to leave the cluster if Kubernetes is deleting this pod or has scaled it down. Leaving
+   * cannot be undone, so if the pod is wanted again after a scale-down, the process asks to be
+   * restarted.
    */
   #handleOwnPod(stopping: boolean, wanted: boolean): void {
     if (stopping || !wanted) this.leave(!wanted)
@@ -715,15 +727,19 @@ export class Node {
    */
   #mayStartFailover(): boolean {
     if (this.#paths.isWithdrawn) return false
-    // A starting member that cannot join would begin a second cache. It stays unready instead,
-    // which also halts a rolling update.
+    // A starting member that knows of other members but cannot join them must not take slots,
+    // because it would form a second, separate cache. It stays unready instead, which also halts a
+    // rolling update.
     if (!this.#ready && (this.#membership.disagreement !== null || this.#reach.isApart)) return false
     return (
       this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
     )
   }
 
-  /** Refreshes the view once a second if the grace period of an absent member has ended. */
+  /**
+   * Checks once a second whether the grace period of an absent member has ended, and refreshes the
+   * cluster view if so.
+   */
   #checkView(): void {
     this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
     if (this.#members.isViewOutdated()) this.#refreshView()
@@ -732,8 +748,9 @@ export class Node {
 }
 
 /**
- * Whether only the version of the member's routing table has changed. That happens with each batch
- * of a transfer, and needs no new view, which would make replication read all slots.
+ * Whether only the version of the member's routing table has changed. That happens with every batch
+ * of transferred slots. Such a change needs no new cluster view, which is costly because it makes
+ * replication examine all slots.
  */
 function isOnlyNewTable(member: Member, previous: Member | undefined): boolean {
   const rest = ({ state, generation, address, meta }: Member) => ({

@@ -3,12 +3,13 @@
  *
  * It runs only while streams to a live member fail. A member is **stalled** if a large echo is lost
  * and a small one returns, in two rounds in a row. After the first such round, all members are
- * checked. A member that exchanges large echoes with a majority, itself included, publishes that.
+ * checked. A member that exchanges large echoes with a majority, itself included, announces this in
+ * its gossip metadata.
  *
- * A member that cannot do so, while a majority publishes that it can, withdraws: the others
- * consider it dead and take over its slots, which it could not transfer. It rejoins when its large
- * echoes return again. If large packets are lost between all members, nobody withdraws, because no
- * other member would do better.
+ * If a majority of the members has announced this, a member that cannot exchange large echoes with
+ * a majority withdraws. The others then consider it dead and take over its slots, which it is
+ * unable to transfer. It rejoins when its large echoes return again. If large packets are lost
+ * between all members, nobody withdraws, because no other member would do better.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -31,8 +32,8 @@ export interface PathCheckParts {
 }
 
 /**
- * Which of the two echoes to a member have returned: the large one (`all`), only the small one, or
- * none.
+ * The result of sending a large and a small echo message to a member. `all`: the large echo has
+ * returned. `small`: only the small echo has returned. `none`: neither has.
  */
 type Passing = 'all' | 'small' | 'none'
 
@@ -40,9 +41,14 @@ const CAUSE = 'large packets are lost, probably because of a wrong MTU'
 
 export class PathCheck {
   readonly #parts: PathCheckParts
-  /** The members from which only the small echo returned in the last round. */
+  /**
+   * The members that returned a small echo message but not a large one in the last round of checks.
+   */
   #suspected: readonly string[] = []
-  /** The members from which only the small echo returned in the last two rounds. */
+  /**
+   * The members that returned a small echo message but not a large one in both of the last two
+   * rounds of checks.
+   */
   #stalled: readonly string[] = []
   /** When the next round of echoes may begin, in monotonic ms. Infinite during a round. */
   #nextRoundMs = 0
@@ -55,12 +61,18 @@ export class PathCheck {
     return this.#parts.membership.self().meta.withdrawn
   }
 
-  /** The members with which this one exchanges no data, sorted. */
+  /**
+   * The sorted names of the members that answer small messages, but with which large packets are
+   * lost.
+   */
   get stalled(): readonly string[] {
     return this.#stalled
   }
 
-  /** A message for operators that names the stalled members. Empty if there are none. */
+  /**
+   * A message for operators that names the members with which large packets are lost. Empty if
+   * there are none.
+   */
   describe(): string {
     const { stalled } = this
     return stalled.length === 0
@@ -141,8 +153,9 @@ export class PathCheck {
   }
 
   /**
-   * The members to check: the live ones, and withdrawn ones that still return small echoes. A
-   * withdrawn member counts as dead, but should be reported as stalled for as long as it responds.
+   * Returns the members to check: those that are alive, and those that have withdrawn but still
+   * return small echoes. A withdrawn member counts as dead, but is checked so that reports to
+   * operators keep naming it.
    */
   #running(): Member[] {
     const hasWithdrawn = ({ name, meta }: Member): boolean => meta.withdrawn && this.#suspected.includes(name)

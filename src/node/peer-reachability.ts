@@ -7,9 +7,10 @@
  * member behind such a firewall would serve a cache of its own. Exactly half changes nothing: two
  * running members that lose their streams both continue, and two starting ones both wait.
  *
- * A member with a wrong address answers at its seed, is declared dead, and returns. Both sides
- * would find themselves alone in between. So a member that has never reached another one remembers
- * its failures beyond a death, and does not start while it has any.
+ * A member that advertises a wrong address is found through its seed, declared dead, and found
+ * again, in a cycle. While it counts as dead, both sides would believe that they are alone. So a
+ * member that has never had working streams remembers the failed streams to a peer even after that
+ * peer's death, and does not start serving while it remembers any.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -66,7 +67,10 @@ export class PeerReachability {
     return !this.#hasReached && this.#failures.size > 0
   }
 
-  /** Whether streams have failed for 10 s, and no member has ever opened one to this member. */
+  /**
+   * Whether the others seem unable to connect to this member: streams with some live member have
+   * failed for 10 s, and no member has ever opened a stream to this member.
+   */
   get isUnreachable(): boolean {
     return !this.#wasReached && this.unreached.length > 0
   }
@@ -124,8 +128,9 @@ export class PeerReachability {
     if (margin >= 0) this.#fewSinceMs = null
     else {
       this.#fewSinceMs ??= nowMs
-      // Broken streams get `STREAM_FAILURE_MS` to recover, unless this member has never had a
-      // working one.
+      // Before this member concludes that it no longer reaches most members, its broken streams get
+      // `STREAM_FAILURE_MS` to recover. A member that has never had working streams concludes this
+      // at once.
       if (!this.#hasReached || nowMs - this.#fewSinceMs >= STREAM_FAILURE_MS) this.#most = false
     }
   }

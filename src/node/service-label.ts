@@ -3,17 +3,17 @@
  * notices that its node is lost. The Services select a label that every pod has when it is created.
  *
  * - A member removes the label of a pod if more than half of the expected members, itself included,
- *   have just confirmed that they do not see its member alive. It does so once for each death, so a
- *   member that was only cut off keeps the label that it has set again.
+ *   have just confirmed that they do not see the member in that pod alive. It does so once for each
+ *   death, so a member that was only cut off keeps the label that it has set again.
  * - A member sets the label of its own pod, and of each pod whose member it sees alive, whenever
- *   the API reports that it is missing. So a removal that arrives late does no lasting harm.
+ *   the API reports that the label is missing. So a removal that arrives late does no lasting harm.
  *
- * Members try it one after the other in the order of their names, so that one request is usually
- * enough. A pod with the label is in the Services only while it is ready.
+ * Members attempt a change one after the other in the order of their names, so that one request is
+ * usually enough. A pod with the label is in the Services only while it is ready.
  *
- * A second label, which every new pod has too, leads another Service to the primary of the
- * unsharded databases. Only that primary changes it: it sets the label of its own pod, and once
- * that pod serves, removes the label of the others. A removal never leaves the Service empty.
+ * A second label, which every new pod has too, lets another Service select the primary of the
+ * unsharded databases. Only that primary changes this label: it sets the label of its own pod, and
+ * once that pod serves, removes the label of the others. A removal never leaves the Service empty.
  */
 import type { Candidate, DiscoverySnapshot, PodLabel, PodLabels } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -45,12 +45,15 @@ interface Task {
   readonly pod: Pod
   readonly label: PodLabel
   readonly isSet: boolean
-  /** The dead member whose pod must lose the label `service`. `null` for any other change. */
+  /**
+   * If the task takes a dead member's pod out of the client Services: that member. `null` for any
+   * other change of a label.
+   */
   readonly death: Member | null
   readonly sinceMs: number
   /**
-   * The earliest time of the next attempt, in monotonic ms. Infinite during an attempt, and after a
-   * dead member's label was removed.
+   * The earliest time for the next attempt to change the label, in monotonic ms. Infinite while an
+   * attempt is running, and once the label of a dead member's pod has been removed.
    */
   notBeforeMs: number
   hasFailed: boolean
@@ -118,8 +121,8 @@ export class ServiceLabel {
     const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && !own.isUnready
     for (const pod of this.#pods) {
       const member = membership.member(pod.name)
-      // An unreachable member keeps its label, because it may be the primary on the other side of a
-      // partition.
+      // The pod of an unreachable member keeps the label `primary`, because that member may be the
+      // primary on the other side of a partition.
       const isOutOfReach = member?.meta.uid === pod.uid && member.state !== 'alive'
       const isWrong = pod === own ? pod.lacksPrimaryLabel : serves && !pod.lacksPrimaryLabel && !isOutOfReach
       if (!isWrong) {
@@ -148,8 +151,8 @@ export class ServiceLabel {
   }
 
   /**
-   * How long this member leaves a label change to the members before it in the order of names. A
-   * member sets the label of its own pod at once.
+   * Returns how long this member waits before it attempts a label change, so that the members with
+   * earlier names can try first. A member sets the label of its own pod without waiting.
    */
   #waitMs({ pod, death }: Task): number {
     const self = this.#parts.membership.self().name
@@ -169,9 +172,9 @@ export class ServiceLabel {
   }
 
   /**
-   * Asks the other members whether they also miss the dead member, and reports whether a majority
-   * does. This member's own view is not enough, because an isolated member declares all others
-   * dead.
+   * Asks the other members whether they also consider the member `death` not alive, and calls
+   * `done` with true if a majority does. The local view is not enough, because an isolated member
+   * declares all others dead.
    */
   #confirm(death: Member, done: (isConfirmed: boolean) => void): void {
     const others = this.#alive()
@@ -190,8 +193,8 @@ export class ServiceLabel {
     const { clock, labels, logger } = this.#parts
     const { pod, label, isSet, death } = task
     labels?.set(pod, label, isSet, (failure) => {
-      // A change is repeated until the watch of the pods shows it. Only the successful removal for
-      // a dead member is not.
+      // The change is attempted again until the watch on the pods shows the new label. The
+      // exception is the successful removal of a dead member's label, which is done only once.
       if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
       if (failure === null) logger.info({ pod: pod.name }, CHANGED[label][isSet ? 1 : 0])
       else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')

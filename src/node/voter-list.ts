@@ -3,7 +3,8 @@
  * discovery and gossip tell this member. `replication/ownership/electorate.ts` counts the votes.
  *
  * A voter is a member that is expected, whether it was met or not, or that may still be running.
- * The list errs towards more voters and towards `mayRun`: both can only make this member refuse.
+ * The list errs towards more voters and towards `mayRun`: in doubt, a member is listed and assumed
+ * to be running. Either mistake can only make this member refuse writes, which is safe.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
@@ -22,7 +23,10 @@ export interface VoterListParts {
 export class VoterList {
   readonly #parts: VoterListParts
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
-  /** For each running candidate, by UID, name or address: since when it runs, in monotonic ms. */
+  /**
+   * For each running pod or address that discovery has found: since when it has been running, in
+   * monotonic ms. The key is its UID, or else its name or address.
+   */
   #runsSinceMs = new Map<string | null, number>()
   /** The names that this member has seen alive, until they are known to have ended. */
   readonly #met = new Set<string>()
@@ -74,8 +78,9 @@ export class VoterList {
       else if (!this.#isRetired(name, member)) {
         const pod = pods.get(name)
         const isEnding = pod?.stopping === true && pod.uid === member.meta.uid
-        // In a cluster of two, the member's next process cannot write without this one, because one
-        // of two is no majority.
+        // The member has left, but a new process with its name may have started. In a cluster of
+        // two, that process is ignored: it cannot write without the local member's vote, because
+        // one of two is not a majority.
         mayRun.set(name, !isEnding && names.size > 2 && this.#mayHaveStarted(pod, nowMs))
       }
     }
@@ -88,9 +93,10 @@ export class VoterList {
   }
 
   /**
-   * Whether a process that this member has not met may already own slots. A new process first waits
-   * `startWaitMs` for the members that it cannot reach, and half of that is assumed here, in case
-   * its start was reported late. It need not wait if it has met a member that has ended since.
+   * Whether a process that this member has not met may already own slots. A new process waits
+   * `startWaitMs` for unreachable members before it takes slots. Only half of that time is relied
+   * on here, in case its start was reported late. The process may also have skipped the wait by
+   * joining a member that has ended since.
    */
   #mayHaveStarted(pod: Candidate | undefined, nowMs: number): boolean {
     if (pod === undefined) return !this.#parts.usesKubernetes
