@@ -53,8 +53,8 @@ export interface ApiCall {
 
 export interface ApiSource {
   /**
-   * Requests up to `limit` items, from the start (`continueToken` empty) or after the last page.
-   * Calls `done` once.
+   * Requests one page of up to `limit` items. `continueToken` is empty for the first page, and
+   * otherwise comes from the previous page. Calls `done` once.
    */
   list(
     collection: ApiCollection,
@@ -62,7 +62,10 @@ export interface ApiSource {
     continueToken: string,
     done: (result: ApiPage | ApiFailure) => void,
   ): ApiCall
-  /** Requests the changes after `resourceVersion`, with bookmarks, for `timeoutSeconds`. */
+  /**
+   * Watches the collection for changes after `resourceVersion`, including bookmark events. The
+   * server ends the watch after `timeoutSeconds`.
+   */
   watch(collection: ApiCollection, resourceVersion: string, timeoutSeconds: number, handlers: WatchHandlers): ApiCall
   /** Applies a JSON merge patch (RFC 7386) to the object at `path`. Calls `done` once. */
   patch(path: string, patch: object, done: (failure: ApiFailure | null) => void): ApiCall

@@ -1,8 +1,9 @@
 /**
  * Discovery: the addresses of possible members, and which members are expected.
  *
- * It only informs: an empty or unavailable source removes nobody. The sources are a static list
- * (static.ts), a DNS name (dns.ts) and the Kubernetes API (kubernetes.ts).
+ * Discovery only provides information: if its source is empty or unavailable, no member is removed
+ * from the cluster. The sources are a static list (static.ts), a DNS name (dns.ts) and the
+ * Kubernetes API (kubernetes.ts).
  */
 import type { Address } from '../transport/transport.ts'
 import type { ApiFailure } from './api-source.ts'
@@ -25,8 +26,8 @@ export interface Candidate {
   /** Set if the pod lacks the label that the client Services select. */
   readonly lacksLabel?: true
   /**
-   * Set if the pod lacks the label of the primary's Service, and if it is not ready. Both are
-   * absent unless that label is configured.
+   * `lacksPrimaryLabel` is set if the pod lacks the label that the primary's Service selects.
+   * `isUnready` is set if the pod is not ready. Neither is set unless that label is configured.
    */
   readonly lacksPrimaryLabel?: true
   readonly isUnready?: true
@@ -81,8 +82,8 @@ export interface Discovery {
   /** Changes the labels of pods. Present only with Kubernetes, and if a label is configured. */
   readonly labels?: PodLabels | undefined
   /**
-   * Starts the source, which calls `events` in later turns. Their exceptions are logged and do not
-   * end the source.
+   * Starts discovery. The callbacks in `events` are called in later turns of the event loop. If a
+   * callback throws, the exception is logged and discovery continues.
    */
   start(events: DiscoveryEvents): void
   /** Stops the source. No callback comes after this call. */

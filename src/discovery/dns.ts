@@ -57,11 +57,14 @@ export interface DnsDiscoveryOptions {
 const ASK_MS = 10_000
 const ASK_ALONE_MS = 1_000
 const MIN_RETRY_MS = 250
-/** How long all responses must have only this member before it counts as alone. */
+/**
+ * How long all DNS responses must contain only this member's own address before this member
+ * concludes that it is alone.
+ */
 const ALONE_AFTER_MS = 3_000
 /**
- * Limit for the addresses of a DNS response. The rest is ignored, because every member knows the
- * others.
+ * Limit for the addresses that are used from a DNS response. The rest can be ignored, because
+ * contact with one member is enough to learn of all others.
  */
 const MAX_ADDRESSES = 256
 
@@ -150,8 +153,8 @@ export class DnsDiscovery implements Discovery {
     }
     this.#failures = 0
     const { advertiseHost, clock, gossipPort } = this.#options
-    // Only addresses of this member's IP version are used if there are any. With both versions,
-    // each member would be expected twice.
+    // If the response has addresses of this member's IP version, only those are used. Otherwise a
+    // peer with both an IPv4 and an IPv6 address would be counted as two members.
     const alike = found.filter(({ name }) => isIPv6(name) === isIPv6(advertiseHost))
     const usable = alike.length > 0 ? alike : found
     const isOwn = ({ name, port }: Service): boolean => port === gossipPort && this.#ownHosts.has(name)

@@ -6,8 +6,8 @@
  *
  * Only `KubeConfig` of the client library is used. It finds the API server, its certificates, and
  * the token of the service account, which it reads again every minute. Requests use `node:https`
- * with a new connection each. There are few requests, and a new certificate authority is used at
- * once.
+ * with a new connection each. That is cheap because there are few requests, and it makes a rotated
+ * certificate authority take effect at once.
  *
  * Only this file imports the client. Import it lazily, because it needs memory and time at the
  * start.
@@ -29,7 +29,10 @@ const MAX_PAGE_BYTES = 32 * 1024 * 1024
 const MAX_EVENT_BYTES = 4 * 1024 * 1024
 /** Limit for the message of an error response. */
 const MAX_REFUSAL_BYTES = 16 * 1024
-/** Idle connections are probed by TCP after this time, to notice a server that has disappeared. */
+/**
+ * TCP keepalive probes start after a connection has been idle for this time, to detect an API
+ * server that has disappeared.
+ */
 const KEEP_ALIVE_MS = 30_000
 const PATCH_TIMEOUT_MS = 3_000
 const NEWLINE = 0x0a
@@ -253,8 +256,8 @@ class ClientSource implements ApiSource {
     try {
       await this.#config.applyToHTTPSOptions(options)
       if (call.over) return
-      // No shared agent is used, because it would keep the first certificate authority after a
-      // rotation.
+      // No shared HTTP agent is used, because it would keep trusting the old certificate authority
+      // after the cluster has rotated it.
       options.agent = false
       const request = (url.protocol === 'https:' ? https : http).request(url, options).end(patch)
       call.request = request

@@ -30,9 +30,15 @@ const RESPONSE_TIMEOUT_MS = 15_000
  */
 const WATCH_SECONDS = 240
 const WATCH_JITTER_SECONDS = 30
-/** A watch that is still open this long after its planned end counts as a dead connection. */
+/**
+ * If a watch is still open this long after the server should have ended it, its connection is
+ * considered dead.
+ */
 const WATCH_GRACE_MS = 15_000
-/** Interval of complete lists, with a random deviation of up to a tenth. */
+/**
+ * Interval in which the whole collection is listed again, even if the watch works. It varies
+ * randomly by up to 10 %.
+ */
 const RELIST_MS = 300_000
 const MIN_BACKOFF_MS = 200
 const MAX_BACKOFF_MS = 10_000
@@ -72,7 +78,10 @@ export class ListWatch {
   readonly #events: ListWatchEvents
   #closed = false
   #call: ApiCall | null = null
-  /** The timeout of the running call, or the wait before the next one. */
+  /**
+   * The timer for the timeout of the running API request or, between requests, for the backoff
+   * before the next request.
+   */
   #timer: Timer | null = null
   #relistTimer: Timer | null = null
   /** The resource version from which the next watch starts, or `null` if a list is needed first. */
@@ -167,7 +176,8 @@ export class ListWatch {
       this.#restart({ status: 0, message: 'an event without a resourceVersion' })
       return
     }
-    // The version is stored first. If the listener throws, the event is not repeated.
+    // The resource version is stored before the listener is called, so that the event is not
+    // delivered again if the listener throws.
     this.#resourceVersion = resourceVersion
     if (event.type === 'ADDED' || event.type === 'MODIFIED' || event.type === 'DELETED')
       this.#tell(() => this.#events.event(event))

@@ -24,13 +24,16 @@ import type { Address } from '../transport/transport.ts'
 import type { Candidate, DiscoverySnapshot } from './discovery.ts'
 import { memoryLimitOf } from './memory-limit.ts'
 
-/** Limit for `spec.replicas` of the StatefulSet, because a name is created for each replica. */
+/**
+ * Limit for the `spec.replicas` that is accepted from the StatefulSet. It bounds memory, because a
+ * list with the names of all its pods is built.
+ */
 const MAX_REPLICAS = 4096
 
 export interface StatefulSetPodsOptions {
   /** The name of the StatefulSet. Other pods that match the selector are ignored. */
   readonly statefulSet: string
-  /** The UID of this pod, which every valid list contains. */
+  /** The UID of this pod. A list of pods from the API is trusted only if it contains this UID. */
   readonly selfUid: string
   /** The gossip port of all pods. */
   readonly gossipPort: number
@@ -120,8 +123,8 @@ export class StatefulSetPods {
   }
 
   /**
-   * The current state. It counts as loaded only with both the pods and the StatefulSet, because
-   * with the pods alone, no member would be expected.
+   * Returns the current state. It counts as loaded only when both the pods and the StatefulSet have
+   * been received, because the StatefulSet tells which members are expected.
    */
   snapshot(): DiscoverySnapshot {
     if (!this.#podsListed || this.#wanted === null) return { candidates: [], wanted: [], isLoaded: false }
@@ -150,8 +153,8 @@ export class StatefulSetPods {
     for (const item of items) {
       const pod = this.#read(item)
       if (pod === null) continue
-      // A known pod with another UID is kept. This happens only with an invalid list, because a
-      // valid one has removed that pod above.
+      // If a pod with this name but another UID is known, the known pod is kept. That happens only
+      // if the list is invalid, because for a valid list the loop above has removed the old pod.
       const known = this.#pods.get(pod.name)
       if (known !== undefined && (known.uid !== pod.uid || isSame(known, pod))) continue
       this.#pods.set(pod.name, pod)
@@ -184,8 +187,8 @@ export class StatefulSetPods {
   }
 
   /**
-   * Applies any event of the StatefulSet. After its deletion, the last size stays valid, because
-   * the pods may continue to run.
+   * Applies an event of the StatefulSet, of any type. If the StatefulSet is deleted, its last
+   * number of replicas stays in effect, because its pods may continue to run.
    */
   statefulSetSeen(object: unknown): StateChange {
     const { metadata, spec } = (object ?? {}) as StatefulSetObject

@@ -20,7 +20,10 @@ export interface StaticDiscoveryOptions {
   readonly logger: Logger
   /** This member's name. It is expected even if it is not on the list. */
   readonly self: string
-  /** May be empty, and may contain this member, so that all members can have the same list. */
+  /**
+   * The configured members. The list may be empty. It may also contain this member, so that all
+   * members can use the same list.
+   */
   readonly seeds: readonly Seed[]
 }
 
