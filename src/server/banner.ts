@@ -1,4 +1,7 @@
-/** Start lines: the addresses of a new member and a first request, for a person at a terminal. */
+/**
+ * The banner that a member prints at its start for a person at a terminal: the member's URLs, and
+ * example requests.
+ */
 import type { Options } from '../config/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'

@@ -18,8 +18,8 @@ import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
 
 /**
- * Attempts to bind port 0. The system chooses a port that is free for UDP, but it may be in use for
- * TCP.
+ * How often binding is attempted if the port is 0. The system then chooses a port that is free for
+ * UDP, but the same port may be in use for TCP.
  */
 const MAX_ATTEMPTS = 20
 
@@ -31,8 +31,8 @@ export interface GossipOptions {
   /** Members of other clusters are ignored. */
   readonly clusterId: string
   /**
-   * A bit for each database that is not sharded. Members with other bits are ignored, because they
-   * would look for keys in other slots. Default: 0.
+   * A bit mask of the databases that are not sharded. Members with a different mask are ignored,
+   * because they would map keys to different slots. Default: 0.
    */
   readonly unshardedDatabases?: number
   readonly keys: KeyRing

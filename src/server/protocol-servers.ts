@@ -42,15 +42,17 @@ export interface ProtocolServersOptions {
 }
 
 /**
- * Idle timeout of HTTP connections unless `idleTimeoutMs` is set. Proxies keep their connections
- * for up to 90 s.
+ * Idle timeout of HTTP connections unless `idleTimeoutMs` is set. It exceeds the 90 s for which
+ * proxies keep idle connections, so that the server does not close a connection that a proxy is
+ * about to reuse.
  */
 const HTTP_IDLE_MS = 100_000
 
 /**
- * The IDs of Redis clients begin at a random number, because commands such as CLIENT KILL name a
- * connection at any member. Two members that have had a million connections each share an ID with
- * a chance of 1 in 35 million. Lua and JavaScript print all digits of such a number.
+ * Each member numbers its Redis clients from a random start below this limit. IDs must be unique in
+ * the cluster, because commands such as CLIENT KILL can name a connection on any member. If two
+ * members have had a million connections each, the chance of a shared ID is 1 in 35 million. The
+ * limit is low enough that Lua and JavaScript print an ID with all its digits.
  */
 const MAX_CLIENT_ID_BASE = 2 ** 46
 
@@ -146,7 +148,10 @@ export class ProtocolServers {
     this.#grpc = new GrpcServer({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })
   }
 
-  /** Rejects if a port is taken. */
+  /**
+   * Opens the ports of all protocol servers, and resolves with their numbers. Rejects if a port is
+   * already in use.
+   */
   async listen(): Promise<ProtocolPorts> {
     const { host, httpPort, respPort, clusterPort, textPort, grpcPort } = this.#options
     return {

@@ -11,8 +11,8 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import { ClientTls } from '../protocols/connections/client-tls.ts'
 
 /**
- * Each port completes this many TLS handshakes beyond `maxClients`, so that the protocol server can
- * send these clients an error.
+ * Each port accepts this many TLS connections beyond `maxClients`. Their handshakes are completed,
+ * so that the protocol server can tell these clients why they are refused.
  */
 const REFUSED_CONNECTIONS = 32
 /** The ALPN protocol names by port. RESP and the text protocol have none. */

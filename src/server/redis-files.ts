@@ -1,4 +1,7 @@
-/** Files of Redis in a data directory. A member does not load them, and says so. */
+/**
+ * Detects the RDB and AOF files of Redis in a data directory. Jackdaw does not load them at its
+ * start, so it warns about them.
+ */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Logger } from '../lib/logger.ts'

@@ -75,7 +75,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['keyspace_misses', cache.getsTotal - cache.hitsTotal],
         ['expired_keys', store.expiredTotal],
         ['evicted_keys', store.evictedTotal],
-        // A member starts no other process.
+        // The fork counters are always 0, because a member never forks.
         ['total_forks', 0],
         ['latest_fork_usec', 0],
         ['forwarded_operations', cache.forwardedTotal],
@@ -128,8 +128,8 @@ interface Setting {
 }
 
 /**
- * Returns the parameters of CONFIG GET and SET for this member. CONFIG SET accepts a fixed
- * parameter only with the value that it already has.
+ * Returns the parameters that CONFIG GET and CONFIG SET offer on this member. For a parameter that
+ * cannot be changed, CONFIG SET succeeds only if it sets the current value.
  */
 export function redisSettings(node: Node, size: StoreSize, options: Options): RedisSettings {
   const fixed = (value: string): Setting => ({
@@ -142,7 +142,8 @@ export function redisSettings(node: Node, size: StoreSize, options: Options): Re
     maxmemory: {
       get: () => String(node.maxMemoryBytes),
       refusal: (value) => (parseSize(value) === null ? 'argument must be a memory value' : null),
-      // In Redis, 0 removes the limit. Here, it restores the limit that follows from the options.
+      // In Redis, `maxmemory 0` removes the limit. Here, it restores the limit that the member's
+      // options define.
       set: (value) => size.override(parseSize(value) || null),
     },
     'maxmemory-policy': {

@@ -52,8 +52,8 @@ export interface ServerParts {
   /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
   /**
-   * Called when the pod is wanted again while it is leaving after a scale-down. The process must
-   * then stop in order, so that Kubernetes restarts it.
+   * Called when a scale-up makes Kubernetes want this pod again while the member is still leaving
+   * after a scale-down. The process must then shut down gracefully, so that Kubernetes restarts it.
    */
   readonly scaledUpAgain: () => void
 }
@@ -72,8 +72,8 @@ const LAST_REQUESTS_MS = 10_000
 const LEAVE_MS = 500
 const CLOSING_MS = 1000
 /**
- * This long before `stopTimeoutMs` ends, slot transfers switch to full speed. The time is enough to
- * transfer all slots.
+ * This long before `stopTimeoutMs` expires, the rate limit for slot transfers is turned off. At
+ * full speed, this time is enough to transfer all slots.
  */
 const HURRY_MS = 10_000
 
@@ -282,8 +282,8 @@ export class Server {
     this.#protocolServers.drain()
     this.#node.leave(false)
     this.#clock.after(Math.max(0, stopTimeoutMs - HURRY_MS), () => this.#node.hurry())
-    // The stop waits for the transfer only after draining, because until then this member may take
-    // over the slots of a crashed member.
+    // The check that all slots are transferred begins only after the draining period, because
+    // during that period this member may still take over the slots of a crashed member.
     await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))
     const all = await new Promise<boolean>((resolve) => this.#node.transfer(stopTimeoutMs - drainMs, resolve))
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
@@ -295,7 +295,7 @@ export class Server {
     return all
   }
 
-  /** Closes the server without telling the other members, as tests need for a crash. */
+  /** Closes the server without telling the other members. Tests use this to simulate a crash. */
   async destroy(): Promise<void> {
     this.#node.close()
     await this.#protocolServers.close(0)
@@ -377,8 +377,9 @@ async function openPersistence(
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
-  // The default name is the host name, which can change. So the data directory is tied to the name
-  // only if the member belongs to a cluster.
+  // The data directory is tied to the member's name only if the member belongs to a cluster. A
+  // single member must be able to reopen its directory under another name, because the default name
+  // is the host name, which can change.
   const isAlone = discovery === 'static' && seeds.length === 0
   const owner = { clusterId, name: isAlone ? '' : name, unshardedDatabases: databaseBits(unshardedDatabases) }
   const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
@@ -401,7 +402,10 @@ function unusable(path: string, { message }: Error): Error {
   return new Error(`user ${process.getuid?.()} cannot use the data directory ${path}: ${message}. ${advice}`)
 }
 
-/** OpenTelemetry is loaded only if it is used. */
+/**
+ * Starts tracing if it is configured, and returns `null` otherwise. OpenTelemetry is imported only
+ * in the first case.
+ */
 async function openTracing({ name }: Options, parts: ServerParts): Promise<Tracing | null> {
   if (!parts.otlpProtocol) return null
   const { Tracing } = await import('../observability/tracing.ts')

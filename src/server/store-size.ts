@@ -8,8 +8,8 @@
  *
  * A higher limit applies at once. A lower one is approached in steps, and each step waits for the
  * evictions of the last one. If the limit fell at once, the member would drop whole replicas to
- * meet it. The limit never falls below the entries that may not be evicted: the store then refuses
- * writes, and its limit falls as keys are deleted.
+ * meet it. The limit never falls below the size of the entries that may not be evicted: the store
+ * then refuses writes, and its limit falls as keys are deleted.
  */
 import type { ContainerMemory } from '../config/index.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
@@ -23,12 +23,12 @@ export interface StoreSizeParts {
   readonly container: ContainerMemory
 }
 
-/** Time between two readings of the limits. */
+/** Interval in which the memory limits of the container and of the pod are read again. */
 const READ_MS = 5000
 const STEP_MS = 100
 /**
- * One step lowers the limit by this share of the store, which is half of the store's reserve, but
- * by at most `MAX_STEP_BYTES`.
+ * When the store shrinks, each step lowers its memory limit by this share, but by at most
+ * `MAX_STEP_BYTES`. The share is half of the memory that the store keeps free for incoming writes.
  */
 const STEP_SHARE = 1 / 128
 const MAX_STEP_BYTES = 32 * 2 ** 20
@@ -52,7 +52,7 @@ export class StoreSize {
     this.#startBytes = this.targetBytes = parts.node.maxMemoryBytes
   }
 
-  /** Whether a new limit of the container changes the size. */
+  /** Whether the store is resized when the memory limit of the container changes. */
   get followsLimit(): boolean {
     return !this.#parts.container.isStoreFixed && !this.#isOverridden
   }
@@ -68,7 +68,10 @@ export class StoreSize {
     this.#stepTimer?.cancel()
   }
 
-  /** Sets the size at once, until the next start. `null` returns to the size from the options. */
+  /**
+   * Sets the memory limit of the store at once, until the process restarts. `null` restores the
+   * limit that the options define.
+   */
   override(bytes: number | null): void {
     this.#isOverridden = bytes !== null
     this.targetBytes = bytes ?? this.#derivedBytes() ?? this.#startBytes
@@ -76,8 +79,8 @@ export class StoreSize {
   }
 
   /**
-   * Returns the size of the store for the present memory limits, or `null` if there are none or the
-   * size is fixed.
+   * Returns the size that the store should have under the current memory limits of the container
+   * and the pod. Returns `null` if neither has a limit, or if an operator has fixed the size.
    */
   #derivedBytes(): number | null {
     const { container, node } = this.#parts

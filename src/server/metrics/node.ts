@@ -1,6 +1,6 @@
 /**
- * Metrics of one member. Each one reads a counter of a subsystem when it is scraped. The help text
- * says what is not included.
+ * Metrics of one member. Each metric reads a counter of a subsystem when it is scraped. If a metric
+ * leaves something out of its count, its help text says so.
  */
 import type { Clock } from '../../lib/clock.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'

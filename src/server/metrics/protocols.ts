@@ -26,7 +26,7 @@ export interface ProtocolStats {
  */
 export type OutputBytes = Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>>
 
-/** HTTP routes that people and probes use, not applications. */
+/** The HTTP routes that serve operators and health probes, not applications. */
 const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/',
   '/console',
@@ -43,14 +43,18 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/v1/ping',
   '/v1/readiness',
 ]
-/** The routes that execute Redis commands. Each command is counted and timed as a Redis command. */
+/**
+ * The HTTP routes that execute Redis commands. Their requests are counted and timed as Redis
+ * commands.
+ */
 const COMMAND_ROUTES: readonly HttpRoute[] = ['/', '/pipeline', '/multi-exec']
 const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) =>
   name.toLowerCase(),
 )
 /**
- * Routes, commands and gRPC methods that the console's latency leaves out, because no application
- * waits for them or they wait on purpose.
+ * The HTTP routes, Redis commands and gRPC methods that are left out of the latency that the
+ * console shows. They are not used by applications, are already timed as Redis commands, or block
+ * on purpose.
  */
 const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
