@@ -21,10 +21,12 @@ const LIMITS = '/proc/self/limits'
  */
 const UNLIMITED_BYTES = 2 ** 60
 
-/** Returns `null` if the file cannot be read. */
+/** Returns the content of the file at `path`, or `null` if it cannot be read. */
 type ReadFile = (path: string) => string | null
 
-/** Returns the limit in bytes, or `null` if there is none or it cannot be read. */
+/**
+ * Returns the container's memory limit in bytes, or `null` if there is none or it cannot be read.
+ */
 export function readMemoryLimit(readFile: ReadFile): number | null {
   const bytes = smallest([
     ...foldersOf(readFile, null).map((folder) => wholeNumber(readFile(`${folder}/memory.max`))),
@@ -55,8 +57,8 @@ export function readOpenFilesLimit(readFile: ReadFile): number | null {
 }
 
 /**
- * Returns the folders from the root of a tree to the group of this process. `controller` selects a
- * tree of version 1, `null` that of version 2.
+ * Returns the cgroup folders from the root of the hierarchy down to the group of this process. With
+ * cgroup v1, `controller` names the hierarchy, such as `memory`. With cgroup v2, it is `null`.
  */
 function foldersOf(readFile: ReadFile, controller: string | null): string[] {
   const folders = [controller === null ? MOUNT : `${MOUNT}/${controller}`]

@@ -24,7 +24,7 @@ export interface ContainerMemory {
   readonly isStoreFixed: boolean
   /** Returns the present limit in bytes, or `null` if there is none or it cannot be read. */
   readLimit(): number | null
-  /** Returns the default of `maxMemoryBytes` for a limit. */
+  /** Returns the default of `maxMemoryBytes` for a container with this memory limit. */
   storeBytesFor(limitBytes: number): number
 }
 
@@ -36,7 +36,10 @@ export interface ProcessOptions {
   readonly otlpProtocol: OtlpProtocol | null
 }
 
-/** Rejects with a `ConfigError` if an option is invalid. */
+/**
+ * Reads the options of this process from its flags and environment variables. Rejects with a
+ * `ConfigError` if an option is invalid.
+ */
 export async function processOptions(): Promise<ProcessOptions> {
   const { env } = process
   const argv = process.argv.slice(2)
@@ -51,8 +54,9 @@ export async function processOptions(): Promise<ProcessOptions> {
 }
 
 /**
- * If `advertiseHost` is not given and the machine has several addresses, moves the address with the
- * route to the other members to the front, where it becomes the default.
+ * Chooses the default for `advertiseHost` on a machine with several addresses. The address that has
+ * a route to the other members is moved to the front of the list, because the first address is the
+ * default. Nothing changes if `advertiseHost` is given.
  */
 async function withRoute(machine: Machine, argv: readonly string[]): Promise<Machine> {
   const { addresses } = machine

@@ -7,9 +7,15 @@ import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { readCpuLimit, readMemoryLimit, readOpenFilesLimit } from './container-limits.ts'
 
-/** Every IPv6 interface has a link-local address, which is valid on its own network only. */
+/**
+ * Matches IPv6 link-local addresses. Every IPv6 interface has one, but it is valid only on its own
+ * link, so it is never advertised to other members.
+ */
 const LINK_LOCAL = /^fe[89ab]/
-/** An IPv4 link-local address is rarely a way to other members, so it comes last. */
+/**
+ * Matches IPv4 link-local addresses. Other members can rarely reach such an address, so it is the
+ * last choice for advertising.
+ */
 const IPV4_LINK_LOCAL = /^169\.254\./
 
 export interface Machine {

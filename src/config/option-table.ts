@@ -163,15 +163,15 @@ const FILE: TextType = { kind: 'text', pattern: /^[^\0]{1,4096}$/, rule: 'a path
 const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow', 'require'] }
 
 /**
- * The store gets this share of the container's memory, less a fixed margin. The rest is for the
- * runtime, connections, scripts and buffers. `bench/hostile.ts` measures what they need. The chart
- * repeats the rule.
+ * By default, the store gets this share of the container's memory, minus `MARGIN_BYTES`. The rest
+ * is for the runtime, connections, scripts and buffers, whose needs `bench/hostile.ts` measures.
+ * The Helm chart has a copy of this formula.
  */
 const STORE_SHARE = 0.85
 const MARGIN_BYTES = 280 * MIB
 /**
- * The store gets at least this share of the container's memory, even if the container is too small
- * for the margin.
+ * The store gets at least this share of the container's memory, even if subtracting `MARGIN_BYTES`
+ * would leave less in a small container.
  */
 const LEAST_STORE_SHARE = 0.25
 
@@ -190,8 +190,8 @@ function valueBytesFor(maxMemoryBytes: number): number {
 }
 
 /**
- * A request body must hold a value in base64, which is a third longer than the value, and some JSON
- * around it.
+ * The bytes of a request body that are needed for each byte of a value. Base64 makes the value a
+ * third longer, and the JSON around it adds a little more.
  */
 const BODY_PER_VALUE_BYTE = 11 / 8
 
@@ -502,8 +502,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxValueBytes: {
     type: { kind: 'size', min: 1, max: 32 * MIB },
-    // The default stays within what the other options allow, so that `refuseContradictions` accepts
-    // it.
+    // The default is capped by the limits that the other options imply, so that it never fails the
+    // consistency checks in `refuseContradictions`.
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB, outputBufferLimitBytes = 32 * MIB }) =>
       Math.floor(
         Math.min(
@@ -628,7 +628,10 @@ export function envOf(name: keyof Options): string {
   return `${ENVIRONMENT_PREFIX}${words(name).join('_').toUpperCase()}`
 }
 
-/** Returns a bit for each database in the value of `unshardedDatabases`. */
+/**
+ * Converts the value of the option `unshardedDatabases` to a bit mask, in which bit n stands for
+ * database n.
+ */
 export function databaseBits(databases: string): number {
   if (databases === 'none' || databases === 'all') return databases === 'all' ? 0xffff : 0
   return databases.split(',').reduce((bits, database) => bits | (1 << Number(database)), 0)

@@ -44,20 +44,24 @@ export const URL_OF_SERVICE = /^(?:tcp|udp|sctp):\/\//
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Minimum time between the end of draining and the end of the stop. Slot transfers end 5 s before
- * the stop does. The last requests and the leave message need a part of these 5 s.
+ * `stopTimeoutMs` must exceed `drainMs` by at least this time. Slot transfers are given up 5 s
+ * before the stop's deadline, which leaves time to finish the last requests and to tell the other
+ * members.
  */
 const LEAST_STOP_MS = 6000
 
 /**
- * Open files that are not available for clients: about 40 of Node.js and the listeners, 6 for each
- * other member, up to 32 rejected connections of each protocol server, health checks, metrics and
- * gossip.
+ * File descriptors that are reserved for other uses than client connections: about 40 for Node.js
+ * and the listeners, 6 for each other member, up to 32 for the rejected connections of each
+ * protocol server, and some for health checks, metrics and gossip.
  */
 const RESERVED_FILES = 256
 const PROTOCOL_SERVERS = 4
 
-/** Maximum size of a value as a share of all memory, so that eviction can always free enough. */
+/**
+ * Maximum size of a value, as a share of `maxMemoryBytes`. The limit ensures that evictions can
+ * always free enough memory for a value.
+ */
 const MAX_VALUE_SHARE = 1 / 4
 
 /**
@@ -74,10 +78,12 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
     if (flag !== undefined) filled[name] = parseValue(row.type, flagOf(name), flag)
     else if (variable !== undefined) filled[name] = parseValue(row.type, envOf(name), variable)
   }
-  // A default may depend on any given option, and on the defaults before it.
+  // Defaults are computed after all given options are read, and in the order of the table. So a
+  // default may depend on any given option, and on the defaults of earlier rows.
   for (const name of OPTION_NAMES)
     if (!(name in filled)) filled[name] = fallbackOf(name, OPTION_TABLE[name], filled as Filled, machine)
-  // A socket that listens on `::` fails where IPv6 is switched off.
+  // `*` becomes `::` only if the machine has an IPv6 address, because listening on `::` fails where
+  // IPv6 is switched off.
   if (filled['host'] === '*') filled['host'] = machine.addresses.some(isIPv6) ? '::' : '0.0.0.0'
   filled['maxClients'] = Math.min(Number(filled['maxClients']), clientsLimit(machine))
   const options = Object.freeze(filled as unknown as Options)
@@ -129,8 +135,8 @@ export function helpText(): string {
 }
 
 /**
- * Returns the default of an option. A computed text, such as the host name, is validated as if the
- * operator had given it.
+ * Returns the default of an option. A default string that is computed, such as the host name, is
+ * validated as if the operator had given it.
  */
 function fallbackOf(name: keyof Options, row: AnyOptionRow, filled: Filled, machine: Machine): OptionValue {
   if (typeof row.fallback !== 'function') return row.fallback

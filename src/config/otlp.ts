@@ -1,6 +1,7 @@
 /**
- * Decides from the variables of OpenTelemetry whether its packages are loaded. The packages read
- * all other variables. As in the specification, an empty variable counts as not set.
+ * Decides from the `OTEL_*` environment variables whether the OpenTelemetry packages are loaded,
+ * and which protocol they use. The packages read their other variables themselves. As the
+ * OpenTelemetry specification requires, an empty variable counts as not set.
  */
 import { ConfigError } from './config-error.ts'
 

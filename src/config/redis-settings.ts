@@ -1,6 +1,6 @@
 /**
- * Redis settings: what people who come from Redis use instead of the settings that they know. The
- * sentences appear in errors for unknown flags, in warnings, and in the documentation.
+ * Redis settings: for each setting of `redis.conf`, advice on what to use in Jackdaw instead. The
+ * advice appears in errors for unknown flags, in warnings, and in the documentation.
  */
 
 export interface RedisSetting {
@@ -15,7 +15,7 @@ export interface RedisSetting {
 
 const row = (names: string, advice: string): RedisSetting => ({ names: names.split(' '), advice })
 
-/** The first row that matches applies. */
+/** The advice for each Redis setting. If several rows match a setting, the first row applies. */
 export const REDIS_SETTINGS: readonly RedisSetting[] = [
   row('port', 'use `--resp-port`'),
   row('bind', 'use `--host`, with one address or `*`'),

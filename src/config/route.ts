@@ -27,8 +27,9 @@ const PORT = 9
 type Sources = (host: string) => Promise<readonly string[]>
 
 /**
- * Returns the one of `addresses` from which the seeds or `dnsName` are reached, or `null`. The seed
- * with this member's name is tried first, because the other members connect to its address.
+ * Returns the local address, out of `addresses`, that has a route to the seeds or to `dnsName`.
+ * Returns `null` if there is none. The seed with this member's own name is tried first, because its
+ * address is the one that the other members connect to.
  */
 export async function routedAddress(
   { name, seeds, dnsName }: Pick<Options, 'name' | 'seeds' | 'dnsName'>,

@@ -20,7 +20,7 @@ export interface IntegerType {
   readonly unit: 'port' | 'ms' | 'count' | 'bytes'
   readonly min: number
   readonly max: number
-  /** A word that stands for `Infinity`. */
+  /** A word that the option accepts in place of a number to mean `Infinity`, such as `all`. */
   readonly unlimited?: string
 }
 
@@ -34,7 +34,7 @@ export interface SizeType {
 export interface TextType {
   readonly kind: 'text'
   readonly pattern: RegExp
-  /** Description of the pattern, used after "must be". */
+  /** Describes the pattern in words. Error messages put this text after "must be". */
   readonly rule: string
 }
 
@@ -61,8 +61,8 @@ export interface PasswordType {
 export type ValueType = IntegerType | SizeType | TextType | ChoiceType<string> | SeedsType | KeysType | PasswordType
 
 /**
- * The syntax of a member's name. Messages between members have room for 255 bytes, and DNS allows
- * 253 for a host name.
+ * The syntax of a member's name. The pattern allows 253 characters, as DNS does for a host name.
+ * Membership has a lower limit (`MAX_NAME_BYTES`), which it checks when the member starts.
  */
 export const MEMBER_NAME: TextType = {
   kind: 'text',

@@ -9,18 +9,18 @@ import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
 import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 
 /**
- * Memory in addition to the entries: about 140 MiB for the runtime, plus buffers.
- * docs/operating/sizing.md uses the same number.
+ * The memory that the process needs besides the stored entries: about 140 MiB for the runtime, plus
+ * buffers. docs/operating/sizing.md uses the same number.
  */
 const RUNTIME_BYTES = 200 * 2 ** 20
 /**
- * A lower CPU limit gets a warning: garbage collection then uses up the quota of a scheduling
- * period, and the process is throttled until the next period.
+ * A CPU limit below this many cores causes a warning. With such a limit, garbage collection can use
+ * up the CPU quota of a scheduling period, and the process is then throttled until the next period.
  */
 const LEAST_CPUS = 0.5
 /**
- * A member that listens only on loopback gets no warning about the limit of open files if it can
- * accept this many clients.
+ * If the limit of open files caps `maxClients`, a warning is logged. The warning is skipped for a
+ * member that listens only on loopback and can still accept this many clients.
  */
 const LEAST_LOCAL_CLIENTS = 1000
 
@@ -28,10 +28,16 @@ const LEAST_LOCAL_CLIENTS = 1000
  * Variables that Kubernetes injects for Services, in its own format and in that of Docker links.
  */
 const OF_SERVICES = /_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/
-/** A variable of the command line, which may run in the same container. */
+/**
+ * An environment variable that belongs to the `jackdaw` command-line client, which may run in the
+ * same container. It is not reported as an unknown option.
+ */
 const OF_COMMAND_LINE = 'JACKDAW_ADDRESSES'
 
-/** Returns one sentence for each warning. For variables, it contains the name but not the value. */
+/**
+ * Returns the warnings about risky options, one sentence each. A warning about an environment
+ * variable contains the variable's name, but not its value.
+ */
 export function configWarnings(options: Options, machine: Machine, env: Environment): string[] {
   const { maxMemoryBytes, maxClients } = options
   const { memoryLimitBytes, cpuLimit, openFilesLimit } = machine
