@@ -28,7 +28,8 @@ const READ_MS = 5000
 const STEP_MS = 100
 /**
  * When the store shrinks, each step lowers its memory limit by this share, but by at most
- * `MAX_STEP_BYTES`. The share is half of the memory that the store keeps free for incoming writes.
+ * `MAX_STEP_BYTES`. The share is a quarter of the memory that the store keeps free for incoming
+ * writes.
  */
 const STEP_SHARE = 1 / 128
 const MAX_STEP_BYTES = 32 * 2 ** 20
