@@ -7,14 +7,17 @@
  */
 import { NO_BYTES } from '../../lib/bytes.ts'
 
-/** Limit for the arguments of one command. */
+/** The maximum number of arguments of one command. */
 export const MAX_ARGUMENTS = 1024 * 1024
 
 /** The position of the payload in RESTORE, the only argument that may be longer than a value. */
 export const PAYLOAD_AT = 3
 
 const INITIAL_CAPACITY = 8
-/** If a command has grown `#bounds` beyond this many arguments, the next command shrinks it. */
+/**
+ * If a command has grown the array of argument offsets beyond this many arguments, the array is
+ * shrunk before the next command, to free its memory.
+ */
 const KEPT_CAPACITY = 1024
 
 /** The bit in which upper and lower case of an ASCII letter differ. */
@@ -123,7 +126,7 @@ export class Arguments {
   }
 }
 
-/** Why a command with an argument over the limit is refused. */
+/** Returns the error message for a command with an argument that is longer than `maxBytes`. */
 export function argumentTooLong(bytes: number, maxBytes: number): string {
   return `an argument has ${bytes} bytes, over the limit of ${maxBytes} (maxValueBytes)`
 }

@@ -17,7 +17,10 @@ export class ClientPause {
     return this.#current
   }
 
-  /** If two pauses overlap, the later end and the stricter mode apply, as in Redis. */
+  /**
+   * Starts a pause of CLIENT PAUSE. If one is already in effect, the later end time and the
+   * stricter mode of the two apply, as in Redis.
+   */
   begin(pause: Pause): void {
     const running = this.#current ?? pause
     const untilMs = Math.max(pause.untilMs, running.untilMs)

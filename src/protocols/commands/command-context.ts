@@ -1,4 +1,7 @@
-/** Command context: what all clients of a member share for their commands, over RESP and HTTP. */
+/**
+ * Command context: the objects that all RESP and HTTP clients of a member share to execute their
+ * commands.
+ */
 import type { DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import type { RespServerState } from './session/session.ts'
@@ -6,8 +9,8 @@ import type { RespServerState } from './session/session.ts'
 export interface CommandContext extends DispatcherContext {
   readonly server: RespServerState
   /**
-   * HTTP clients whose command waits for the end of CLIENT PAUSE or of a subscriber handover. When
-   * the wait ends, the server calls their `proceed` and empties the set.
+   * The HTTP clients whose command is held back by CLIENT PAUSE or by slow subscribers. When the
+   * wait ends, each client is removed from the set and its `proceed` is called.
    */
   readonly paused: Set<Pick<Output, 'proceed'>>
 }

@@ -12,8 +12,9 @@ export class MemberSync {
   readonly #cache: Pick<Cache, 'cluster' | 'topology'>
   readonly #exchange: Exchange
   /**
-   * The callbacks that wait for the exchange with each member, by its name and generation. `null`
-   * marks an exchange that is complete.
+   * The state of the exchange with each other member, keyed by the member's name and generation.
+   * The value is the list of callbacks that wait for the exchange, or `null` once the exchange is
+   * complete.
    */
   #exchanges = new Map<string, (() => void)[] | null>()
 
@@ -22,7 +23,10 @@ export class MemberSync {
     this.#exchange = exchange
   }
 
-  /** Begins the missing exchanges. Calls `done` when none is in progress, often at once. */
+  /**
+   * Starts the state exchange with each member for which it is neither complete nor in progress.
+   * Calls `done` when all exchanges have ended, which may be during this call.
+   */
   run(done: () => void = () => {}): void {
     const { cluster, topology } = this.#cache
     const exchanges = this.#exchanges
@@ -49,7 +53,10 @@ export class MemberSync {
     ended()
   }
 
-  /** Forgets all exchanges, including those in progress. Call this when the state has changed. */
+  /**
+   * Forgets which members have been synchronized, so that the next `run` exchanges the state with
+   * all members again. Call this when the state has changed.
+   */
   reset(): void {
     this.#exchanges = new Map()
   }

@@ -2,7 +2,10 @@
  * ReplyError: a command failed with this error reply. The message includes the code, such as `ERR`.
  */
 export class ReplyError extends Error {
-  /** `latin1` for messages that quote bytes of the client, one character for each byte. */
+  /**
+   * The encoding in which the message is sent. It is `latin1` if the message quotes the client's
+   * input, so that those bytes are sent back unchanged.
+   */
   readonly encoding: 'utf8' | 'latin1'
 
   constructor(text: string, encoding: 'utf8' | 'latin1' = 'utf8') {

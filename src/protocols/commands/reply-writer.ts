@@ -22,8 +22,9 @@ export interface ReplySink {
   /** Counts the error replies. Absent or `null` for replies that no client gets. */
   readonly errors?: ErrorCounter | null
   /**
-   * Takes `buffer[0, end)`. Returns true if the buffer may be overwritten at once, false if the
-   * sink keeps it. The sink may then release it to the buffer pool.
+   * Receives the reply bytes `buffer[0, end)`. Returns true if the writer may overwrite the buffer
+   * at once. Returns false if the sink keeps the buffer, which the sink may later release to the
+   * buffer pool.
    */
   take(buffer: Buffer, end: number): boolean
 }
@@ -46,13 +47,16 @@ const OPEN_PAREN = 0x28
 const NUMBER_SIGN = 0x23
 const UNDERSCORE = 0x5f
 
-/** Shorter values are copied byte by byte, which is faster than a call. */
+/**
+ * Values shorter than this are copied in a loop, which is faster for them than calling the native
+ * copy function.
+ */
 const COPY_BYTES = 32
-/** Bytes for a type byte, a sign, 20 digits and CR LF. */
+/** The space to reserve for a line with a number: a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
 /**
- * `adopt` copies up to this many bytes. A writer's own buffer is never larger, so a larger buffer
- * comes from the buffer pool.
+ * `adopt` copies up to this many bytes. No writer owns a larger buffer, so a larger one comes from
+ * the buffer pool and can be passed on without a copy.
  */
 const MAX_COPIED_BYTES = 64 * 1024
 const MAX_ERROR_BYTES = 4096
@@ -115,7 +119,7 @@ export class ReplyWriter {
     return written
   }
 
-  /** Simple string `+text`: ASCII without line breaks. */
+  /** Writes a simple string, `+text`. The text must be ASCII without line breaks. */
   simple(text: string): void {
     this.#line(PLUS, text)
   }
@@ -133,8 +137,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Error `-text`, including the code: `ERR syntax error`. Line breaks become spaces, because they
-   * would end the reply.
+   * Writes an error reply. `text` includes the error code, as in `ERR syntax error`. Line breaks
+   * become spaces, because they would end the reply.
    */
   error(text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
     this.errors?.countError(text, false)
@@ -149,7 +153,7 @@ export class ReplyWriter {
     }
   }
 
-  /** Integer whose decimal text is `bytes[start, end)`. */
+  /** Writes an integer reply whose decimal text is `bytes[start, end)`. */
   integerText(bytes: Buffer, start: number, end: number): void {
     this.#reserve(end - start + 3)
     this.#slab[this.#at++] = COLON
@@ -243,8 +247,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Same as `raw` for `buffer[0, end)`, a buffer that another writer has handed over. A large
-   * buffer goes on to the sink of this writer without a copy, so the caller must not use it
+   * Appends the encoded RESP bytes `buffer[0, end)`, which another writer has flushed. A large
+   * buffer is passed to this writer's sink without a copy, so the caller must not use the buffer
    * afterwards.
    */
   adopt(buffer: Buffer, end: number): void {

@@ -33,7 +33,10 @@ export interface ServerFacts {
   readonly failedLogins: number
   readonly watchingClients: number
   readonly watchedKeys: number
-  /** Unread replies and unexecuted input of Redis clients. */
+  /**
+   * The memory of all Redis clients in bytes: replies that they have not read yet, and their input
+   * that has not been executed yet.
+   */
   readonly clientBytes: number
   /** Commands and network bytes per second, measured over the last second. */
   readonly rates: Rates
@@ -44,7 +47,8 @@ export interface ServerFacts {
   readonly scripts: number
   readonly stats: RespStats
   /**
-   * Statistics at the last CONFIG RESETSTAT, or `null`. INFO subtracts them; the metrics do not.
+   * The counters at the last CONFIG RESETSTAT, or `null` if there was none. INFO subtracts them
+   * from the current counters. The Prometheus metrics are never reset.
    */
   readonly reset: RespStats | null
   /** The sections of the other parts of the member at that time. */
@@ -92,8 +96,9 @@ const ORDER = [
 ]
 
 /**
- * Merges the sections of the RESP server with `others`, in order. If both have a field, `others`
- * wins for descriptions and the RESP server for counters.
+ * Returns all INFO sections in the order of Redis: those of the RESP server, merged with `others`
+ * from the rest of the member. If both have the same field, a descriptive field comes from
+ * `others`, and a counter comes from the RESP server.
  */
 export function infoSections(facts: ServerFacts, others: readonly InfoSection[]): readonly InfoSection[] {
   const merged = mergeSections(describe(facts), others, statsSince(facts.othersAtReset, others), counted(facts))

@@ -11,12 +11,15 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../table/permissions.ts'
 
-/** Limit for the arguments of commands that `checkArgumentCount` checks. */
+/**
+ * The maximum number of arguments of a command. Commands with one operation for each key, such as
+ * MGET, are limited by their memory instead.
+ */
 const MAX_DIRECT_ARGUMENTS = 16_384
 
 /**
- * Commands that a RESP2 client may send while it is subscribed. Other replies could be confused
- * with messages.
+ * Commands that a RESP2 client may send while it is subscribed. RESP2 has no push type, so the
+ * client could mistake the replies of other commands for Pub/Sub messages.
  */
 const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set([
   'subscribe',
@@ -64,7 +67,10 @@ export function checkArgumentCount(args: Arguments): void {
     throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
 }
 
-/** Checks that the operations of a command fit in `limitBytes`, before they are allocated. */
+/**
+ * Throws if a command such as MGET has so many keys that its `Operation` objects, one for each key,
+ * would need more than `limitBytes` of memory. The check runs before they are allocated.
+ */
 export function checkKeyCount(command: ResolvedCommand, args: Arguments, limitBytes: number): void {
   if ((args.count - 1) * OPERATION_OVERHEAD_BYTES <= limitBytes) return
   const keys = Math.floor(limitBytes / OPERATION_OVERHEAD_BYTES / Math.max(1, command.row.keys[2]))

@@ -35,13 +35,14 @@ export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
 const FAILED = 2
 /**
- * Bytes of the limit for all replies that are reserved for each command, so that its error reply
- * always fits.
+ * The replies of an atomic request have a common size limit. This many bytes of the limit are
+ * reserved for each command, so that at least its error reply fits.
  */
 const SHORT_REPLY_BYTES = 256
 /**
- * A script starts only if this many bytes of the limit for all replies are left. Its memory limit
- * keeps it from returning more popped items than that, so none are lost.
+ * A script starts only if the replies of its atomic request may still grow by this many bytes. The
+ * script's memory limit keeps it from returning more than that, so items that it pops from a
+ * collection always fit into its reply and are not lost.
  */
 const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
@@ -60,8 +61,9 @@ export interface AtomicCall {
   readonly commands: readonly UnitCommand[]
   readonly watches: readonly Watch[]
   /**
-   * If set, this stored key routes the request in place of the keys of the commands. All keys must
-   * have the same primary, because their slots are not locked.
+   * If set, the request goes to the primary of this key (with its database prefix), whatever keys
+   * the commands have. The caller must ensure that all those keys have that primary, because their
+   * slots are not locked.
    */
   readonly route?: Buffer
 }
@@ -72,8 +74,9 @@ export interface AtomicCall {
 export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
 
 /**
- * One command of a request. `command` is missing if another member sent the request: the name is
- * then resolved at execution, because this member may not know the command.
+ * One command of an atomic request. If another member sent the request, `command` is missing, and
+ * the command's name in `args` is looked up at execution, where an unknown name can get an error
+ * reply.
  */
 interface Step extends Pick<UnitCommand, 'args' | 'database'> {
   readonly command?: ResolvedCommand
@@ -90,7 +93,7 @@ interface Request {
 type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
 
 /**
- * The callback of an atomic call. It gets one reply for each command, or `null` if a watched key
+ * The callback of an atomic call, which gets one reply for each command, or `null` if a watched key
  * has changed.
  */
 export type AtomicDone = Done<readonly Buffer[] | null>
@@ -132,7 +135,8 @@ export class AtomicCommands {
         const unit = { execute, database: session.database, spansSlots, effects }
         effects.length = 0
         result = this.#guarded(() => this.#execute(call, cache, unit))
-        // Count the replies as client memory, because they may have to wait for a replica.
+        // Charge large replies to the client's memory, because they may stay in memory until a
+        // replica has acknowledged the writes.
         const bytes = typeof result === 'number' ? 0 : bytesOf(result)
         if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
       },
@@ -153,15 +157,19 @@ export class AtomicCommands {
     })
   }
 
-  /** Executes a request of another member. `cache` and `execute` are those of `database`. */
+  /**
+   * Executes an atomic request that another member has sent, and returns the encoded result.
+   * `cache` and `execute` operate on the database with the number `database`.
+   */
   serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
     const unit = { execute, database, spansSlots: false, effects: [] }
     return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
   /**
-   * Turns an exception into the result `FAILED`. It must not reach the cache, which may have locked
-   * slots, and the client may be at another member.
+   * Calls `execute`, and logs an exception and returns `FAILED` instead of throwing. An exception
+   * must not propagate into the cache, which may hold slot locks. A result can also be sent to a
+   * client that is connected to another member.
    */
   #guarded(execute: () => Result): Result {
     try {
@@ -182,7 +190,8 @@ export class AtomicCommands {
       let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
-        // Limit only the results of writes: a command may read more than it returns.
+        // Limit the result size of writes only. A read may need a large intermediate result even
+        // though the command's reply is small.
         if (operationRow(operation.code)?.writes)
           operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
         const outcome = unit.execute(operation)
@@ -211,8 +220,8 @@ export class AtomicCommands {
 }
 
 /**
- * Runs the side effects that scripts have deferred, such as PUBLISH, unless `error` shows that
- * their atomic request has certainly written nothing.
+ * Runs the side effects that scripts have deferred, such as PUBLISH. They are skipped if the atomic
+ * request failed with an error that guarantees that nothing was written.
  */
 export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
   if (error?.row.touched !== 'no') for (const { run } of effects) run()
@@ -297,7 +306,8 @@ export function executeCommand(
     for (let i = 0, bytes = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
-      // Failing here loses no write, because only reading commands return this much.
+      // Aborting the command here cannot hide a write from the client, because only read commands
+      // have results this large.
       bytes += outcomeBytes(outcome)
       if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
       outcomes[i] = outcome

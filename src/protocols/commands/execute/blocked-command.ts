@@ -17,8 +17,8 @@ const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(
 /** Delay before the next attempt if a slot could not be locked. */
 const RETRY_MS = 100
 /**
- * A command with more keys is not split by key: one transaction then needs fewer round trips than a
- * request for each key.
+ * A blocking command with keys in several slots, such as BLPOP, is split into one request for each
+ * key, up to this many keys. With more keys, a single transaction needs fewer round trips.
  */
 const MAX_PARTS = 64
 const WRONG_TYPE = Buffer.from('-WRONGTYPE')
@@ -53,10 +53,11 @@ export class BlockedCommand {
     const keys: Buffer[] = []
     for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
     const group = command.action.kind === 'atomic' ? command.action.group?.(args) : undefined
-    // A command that moves elements waits only for its source, and can fail because of its target.
+    // A command that moves elements, such as BLMOVE, waits only for its source key. Its target key
+    // can still make it fail, for example with WRONGTYPE.
     const moves = command.row.keys === MOVED_KEYS
-    // If a key gets another type, a blocked command keeps waiting. XREADGROUP fails instead,
-    // because its consumer group was deleted with the stream.
+    // If a key is overwritten with a value of another type, a blocked command keeps waiting.
+    // XREADGROUP fails instead, because its consumer group was deleted with the stream.
     const waitsForType = !moves && group === undefined
     const pinned = pin(call)
     let isFirst = true
@@ -70,7 +71,8 @@ export class BlockedCommand {
           resolve('done')
           this.#done(...result)
         }
-        // Reject the attempt after an exception, because other clients of its keys wait for it.
+        // If the attempt throws, reject its promise. Otherwise the other clients that are blocked
+        // on the same keys would wait for this attempt forever.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
           session.control.room?.release()
@@ -96,8 +98,9 @@ export class BlockedCommand {
             return
           }
           parts = partsOf(fixed, keys)
-          // If a pop finds nothing, the other waiting clients would not either. Readers such as
-          // XREAD wait for different entries, so each of them needs its own attempt.
+          // If a pop finds nothing, the other blocked clients would find nothing either, so they
+          // need no attempt. Readers such as XREAD wait for different entries, so each reader needs
+          // its own attempt.
           tryNext(command.writes ? 'nothing' : 'unfit')
         }
         pinned.then(begin).catch(reject)
@@ -107,7 +110,8 @@ export class BlockedCommand {
       })
     this.#protocol = protocol
     this.#done = session.barrier.around(done)
-    // The timeout can expire before the first attempt. The command is then attempted once.
+    // If the timeout expires before the command was ever attempted, attempt it once, so that a very
+    // short timeout does not miss data that is already there.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
     this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end('timeout', succeedsAtLast))
     this.#stop = waiters.wait({
@@ -123,7 +127,11 @@ export class BlockedCommand {
     })
   }
 
-  /** Ends the wait. An attempt in progress still gets its reply, because it may pop an item. */
+  /**
+   * Ends the wait of the blocked command. If an attempt is in progress and succeeds, the client
+   * gets that reply instead, because the attempt may have popped an item that would otherwise be
+   * lost.
+   */
   end(how: WaitEnd, succeedsAtLast?: () => Promise<boolean>): void {
     if (this.#ended) return
     this.#ended = true
@@ -137,8 +145,9 @@ export class BlockedCommand {
 }
 
 /**
- * Resolves arguments that refer to the present, such as `$` of XREAD. This starts at once, so that
- * the command misses no change while it waits for its first attempt.
+ * Replaces arguments that mean "from now on", such as `$` of XREAD, by concrete values. This is
+ * done as soon as the command arrives, so that the command does not miss entries that are added
+ * while it waits for its first attempt.
  */
 function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
@@ -152,8 +161,9 @@ function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
 }
 
 /**
- * A command such as `BLPOP a b 0` becomes `BLPOP a 0` and `BLPOP b 0` if its keys are in several
- * slots. Each part runs at its primary. As one command, it would lock all slots.
+ * Splits a command such as `BLPOP a b 0` into `BLPOP a 0` and `BLPOP b 0` if its keys are in
+ * several slots. Each part can run at the primary of its key, whereas the whole command would have
+ * to lock the slots of all its keys.
  */
 function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]

@@ -7,6 +7,9 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 
 export interface CommandBatch extends OperationBatch {
   commandOf(i: number): ResolvedCommand
-  /** Takes operation `i` out of the batch. The batch reuses `operation` in its place. */
+  /**
+   * Returns operation `i` of the batch to the caller, and stores `operation` in its place for the
+   * batch to reuse.
+   */
   exchange(i: number, operation: Operation): Operation
 }

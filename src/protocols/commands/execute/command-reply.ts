@@ -26,12 +26,18 @@ export class CommandReply implements ReplySink {
     return true
   }
 
-  /** Removes the reply and returns it in a buffer that later commands do not overwrite. */
+  /**
+   * Returns the collected reply and empties the collector. The reply has its own buffer, which
+   * later commands do not overwrite.
+   */
   toOwnBuffer(): Buffer {
     return this.#chunks.length === 0 ? Buffer.from(this.toBuffer()) : this.toBuffer()
   }
 
-  /** Removes the reply and returns it. It is valid until the next command. */
+  /**
+   * Returns the collected reply and empties the collector. The next command may overwrite the
+   * returned buffer.
+   */
   toBuffer(): Buffer {
     const last = this.writer.withdraw()
     if (this.#chunks.length === 0) return last

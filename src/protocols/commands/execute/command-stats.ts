@@ -24,7 +24,10 @@ export class CommandStats {
   readonly #observe: ObserveRespCommand
   readonly #commands: readonly ResolvedCommand[]
   readonly #calls: Float64Array
-  /** A copy of `#calls` at the last `reset`. */
+  /**
+   * The call counts by command at the time of the last `reset`. They are subtracted to get the
+   * calls since then.
+   */
   #callsBefore: Float64Array
   readonly #seconds: Float64Array
   /** The duration histograms: `BUCKETS` counters for each command ID. */
@@ -34,7 +37,7 @@ export class CommandStats {
   readonly #pendingIds: number[] = []
   #pendingTotal = 0
   #measuring = false
-  /** Time of the last `begin`, by `Clock.now`. */
+  /** The time at which the current measurement began, by `Clock.now`. */
   startedMs = 0
   /**
    * Number of calls that `countLate` has collected and not reported yet. They all have the same
@@ -57,8 +60,8 @@ export class CommandStats {
   }
 
   /**
-   * Starts a measurement. Returns false if one is already running, which then includes the
-   * commands.
+   * Starts timing a group of commands. Returns false if a measurement is already running; the
+   * commands then become part of that measurement.
    */
   begin(): boolean {
     if (this.#measuring) return false
@@ -68,7 +71,10 @@ export class CommandStats {
     return true
   }
 
-  /** Counts a call whose reply is written before `end`. */
+  /**
+   * Counts a call of command `id` that completes within the current measurement, that is, before
+   * `end` is called.
+   */
   count(id: number): void {
     this.countMany(id, 1)
   }
@@ -84,8 +90,9 @@ export class CommandStats {
   }
 
   /**
-   * Counts a call whose reply came after its measurement. `startedMs` is the start of that
-   * measurement. Returns its duration in ms. The next `begin` or `reportLate` reports it.
+   * Counts a call that completed asynchronously, after its measurement had ended, and returns its
+   * duration in ms since `startedMs`. The duration is added to the statistics by the next `begin`
+   * or `reportLate`.
    */
   countLate(id: number, startedMs: number): number {
     this.#calls[id] = (this.#calls[id] as number) + 1
@@ -135,8 +142,8 @@ export class CommandStats {
   }
 
   /**
-   * Commands that were called since the last `reset`. Calls in progress are counted, but their time
-   * is not.
+   * Returns the calls and durations of each command that was called since the last `reset`. A call
+   * in progress is counted, but its duration is not included yet.
    */
   times(): readonly CommandTimes[] {
     const callsOf = (id: number): number => (this.#calls[id] as number) - (this.#callsBefore[id] as number)
@@ -155,7 +162,10 @@ export class CommandStats {
     return this.#calls.reduce((sum, calls) => sum + calls, 0)
   }
 
-  /** Calls by command name since the start. Commands without calls are absent. */
+  /**
+   * Returns the number of calls of each command since the server started, by command name. Commands
+   * that were never called are left out.
+   */
   calls(): Record<string, number> {
     const calls: Record<string, number> = {}
     for (const { id, name } of this.#commands)

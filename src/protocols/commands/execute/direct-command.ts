@@ -3,8 +3,8 @@ import type { Action, Call, DeferredReply, SessionCommand } from '../table/comma
 import type { ResolvedCommand } from '../table/command-table.ts'
 
 /**
- * Runs a command as part of a transaction or a script. Returns whether its reply is complete. If
- * not, `finish` is called later.
+ * Runs a command that has no operations on keys, such as PING, inside a transaction or a script.
+ * Returns true if its reply is complete. Otherwise `finish` is called when the reply is complete.
  */
 export function runDirect({ action }: ResolvedCommand, call: Omit<Call, 'later'>, finish: () => void): boolean {
   let deferred = false
@@ -17,8 +17,8 @@ export function runDirect({ action }: ResolvedCommand, call: Omit<Call, 'later'>
 }
 
 /**
- * Returns the function that runs a direct command. For a container such as COMMAND, this is the
- * function for a call without a subcommand.
+ * Returns the function that runs a command without operations on keys. For a command with
+ * subcommands, such as COMMAND, it is the function that handles a call without a subcommand.
  */
 export function runOf(action: Action): SessionCommand['run'] {
   const run = action.kind === 'direct' ? action.run : action.kind === 'container' ? action.bare : undefined

@@ -50,13 +50,19 @@ export interface DispatcherContext extends PipelineContext {
   /** The batch for MGET and MSET. All clients share it, because it is used within one call. */
   readonly keyBatch: KeyBatch
   /**
-   * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
-   * itself and for each of its keys.
+   * The memory limit for the queued commands of one transaction, in bytes. Each command is charged
+   * the size of its arguments, plus a fixed overhead for itself and for each of its keys.
    */
   readonly maxTransactionBytes: number
-  /** Limit for the keys and values of a command such as MGET: the output limit of a connection. */
+  /**
+   * The limit for the total bytes of keys and values of a command such as MGET. It equals the
+   * output limit of a connection.
+   */
   readonly maxManyBytes: number
-  /** A transaction executes no further command when its replies have this size. */
+  /**
+   * The size limit for all replies of one transaction, in bytes. Beyond it, further commands get an
+   * error reply instead of being executed.
+   */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands
   /** The queues of blocked commands, such as BLPOP, that wait for changes of their keys. */
@@ -65,7 +71,10 @@ export interface DispatcherContext extends PipelineContext {
   readonly redirects: ClusterRedirects | null
 }
 
-/** A batch stops after a reply of this many bytes, so that the connection checks its time slice. */
+/**
+ * The dispatcher stops starting the commands of a batch after a reply of this many bytes, so that
+ * the connection can check whether it must yield to the event loop.
+ */
 const LONG_BYTES = 4096
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
@@ -79,25 +88,35 @@ export class Dispatcher {
   readonly #trace: CommandTrace
   readonly #pipeline: Pipeline
   readonly #redirects: ClusterRedirects | null
-  /** The pending reply of the command in progress. Single operations use the pipeline instead. */
+  /**
+   * The reply of the command in progress, if that command completes asynchronously. Commands with a
+   * single operation do not use this field, because the pipeline orders their replies.
+   */
   #deferred: DeferredReply | null = null
   /** Bytes of the arguments that the deferred command keeps in memory. */
   #deferredBytes = 0
-  /** The command in progress, for the trace. `null` for a single operation. */
+  /**
+   * The command in progress, for the slow log and the latency monitor. `null` for a command with a
+   * single operation, which the pipeline reports itself.
+   */
   #command: ResolvedCommand | null = null
   #commandArgs = NO_ARGUMENTS
   /** The keys that the command in progress reads, if the client tracks them (CLIENT TRACKING). */
   #read: TrackedRead | null = null
   /**
-   * True if single operations may skip the admission checks: the client is logged in, is not in
-   * MULTI, is no RESP2 subscriber, wants replies, and did not send ASKING or CLIENT CACHING.
+   * True if commands with a single operation may skip the admission checks: the client is logged
+   * in, is not in MULTI, is no RESP2 subscriber, wants replies, and did not send ASKING or CLIENT
+   * CACHING.
    */
   #unrestricted = false
-  /** The user at the last `refresh`. */
+  /**
+   * The session's user when `refresh` last ran, to detect that the client has logged in as another
+   * user.
+   */
   #user: User | null = null
   /**
-   * The user whose permissions must be checked for each single operation. `null` if the user may
-   * execute all.
+   * The client's user, if its ACL permissions must be checked for each command with a single
+   * operation. `null` if the user may execute every command.
    */
   #limitedUser: User | null = null
   /** A command that waits for a change of its keys. */
@@ -131,8 +150,8 @@ export class Dispatcher {
   }
 
   /**
-   * True if the last command was a cheap single operation, so the connection need not read the
-   * clock to check its time slice.
+   * True if the last command was a single cheap operation. The connection can then skip reading the
+   * clock to see whether it must yield to the event loop.
    */
   get plain(): boolean {
     return this.#lastWasCheap
@@ -169,7 +188,10 @@ export class Dispatcher {
     return this.#queue?.commands.length ?? 0
   }
 
-  /** Bytes of queued commands and of the arguments of a command in progress. */
+  /**
+   * The memory that the client's commands hold, in bytes: the commands queued by MULTI, and the
+   * arguments of the command in progress.
+   */
   get heldBytes(): number {
     return (this.#queue?.bytes ?? 0) + (this.#deferred === null ? 0 : this.#deferredBytes)
   }
@@ -179,7 +201,10 @@ export class Dispatcher {
     this.#pipeline.release()
   }
 
-  /** Discards all further replies. */
+  /**
+   * Closes the dispatcher: ends a blocked command, drops a queued transaction, and discards all
+   * further replies.
+   */
   close(): void {
     this.#closed = true
     this.unblock('closed')
@@ -188,8 +213,8 @@ export class Dispatcher {
   }
 
   /**
-   * Executes or queues a command. Returns false if the command has to wait. It then had no effect,
-   * and the caller retries it after `Output.proceed`.
+   * Executes or queues a command. Returns false if the command has to wait. In that case the
+   * command had no effect, and the caller retries it when `Output.proceed` is called.
    */
   execute(args: Arguments): boolean {
     const command = this.#table.find(args)
@@ -211,14 +236,16 @@ export class Dispatcher {
       return true
     }
     this.#lastWasCheap = false
-    // Take over the input bytes, because the command may use its arguments after this call.
+    // Keep the parser from reusing the input buffer, because the command may still read its
+    // arguments after this call has returned.
     this.#output.source.own()
     return this.idle && this.#executeChecked(command, args)
   }
 
   /**
-   * Replies with an error to a command that its protocol does not accept, for example because of a
-   * limit. Returns false if the reply has to wait, as in `execute`.
+   * Replies with `error` to a command that the connection has rejected, for example because it
+   * exceeds a size limit. Returns false if earlier commands are still in progress; the caller must
+   * then try again later.
    */
   refuse(error: string, command: ResolvedCommand | null = null): boolean {
     if (!this.idle) return false
@@ -231,15 +258,17 @@ export class Dispatcher {
   }
 
   /**
-   * Whether commands can be executed in batches now: no other command is in progress, and no
-   * setting of the client affects them.
+   * Whether the client's commands can take the fast path of batches now. That requires that no
+   * command is in progress with a deferred reply, and that the client has no setting that batches
+   * ignore, such as CLIENT NO-TOUCH.
    */
   get takesBatches(): boolean {
     const { server, database, noTouch, ack, writtenSlots, tracking } = this.#session
     return (
       this.#unrestricted &&
       this.#deferred === null &&
-      // Batches use keys as they arrive, but keys of other databases are stored with a prefix.
+      // Only database 0 can be batched. A batch uses the keys exactly as they are in the input, but
+      // the keys of other databases are stored with a prefix.
       database === 0 &&
       server.pause === null &&
       !this.#trace.every &&
@@ -301,9 +330,10 @@ export class Dispatcher {
   }
 
   /**
-   * Starts the commands of the batch from index `i` on, one by one. Stops early if the pipeline is
-   * idle again, so that the rest can be a local batch, or after a long reply. Returns the index of
-   * the first command that was not started.
+   * Starts the commands of the batch in the pipeline, one by one, from index `i` on. Stops after a
+   * long reply, or as soon as the pipeline is idle, because the remaining commands may then be
+   * executed together, which is faster. Returns the index of the first command that was not
+   * started.
    */
   #startBatch(batch: CommandBatch, i: number): number {
     const pipeline = this.#pipeline
@@ -333,7 +363,8 @@ export class Dispatcher {
     for (const { command, args } of queue.commands) rememberKeys(this.#session, command, args)
     const later = this.#later(this.#repliesOff(), new Arguments())
     this.#deferredBytes = queue.bytes
-    // The slots that a transaction writes to are not tracked. The next WAIT covers all slots.
+    // The session does not record which slots a transaction writes to, so the next WAIT must wait
+    // for the replicas of all slots.
     if (queue.writes) {
       this.#session.writes(this.#cache)
       this.#session.writtenSlots = null
@@ -416,7 +447,10 @@ export class Dispatcher {
     this.refresh()
   }
 
-  /** Call this after a change of the state that `#unrestricted` depends on. */
+  /**
+   * Recomputes whether the client's commands may skip the admission checks. Call this after each
+   * change of the client's state, such as a login, MULTI or a subscription.
+   */
   refresh(): void {
     const session = this.#session
     const { user } = session
@@ -454,7 +488,8 @@ export class Dispatcher {
       for (const queued of this.#queue.commands) this.#trace.started(session, queued.command, queued.args)
     }
     this.#trace.started(session, command, args)
-    // Single operations are timed and tracked by the pipeline.
+    // Start the timing and the key tracking (CLIENT TRACKING) of the command. For a command with a
+    // single operation, the pipeline does that.
     if (command.action.kind !== 'one') {
       this.#command = command
       this.#commandArgs = args
@@ -470,8 +505,8 @@ export class Dispatcher {
   }
 
   /**
-   * Finishes the current command after its reply was written: releases its reply memory, ends its
-   * tracked read, and reports the command if it was slow.
+   * Cleans up after the reply of the current command was written: releases the memory reserved for
+   * the reply, tells CLIENT TRACKING that the read has ended, and logs the command if it was slow.
    */
   #replied(): void {
     this.#output.replied(this.#output.room)
@@ -511,7 +546,10 @@ export class Dispatcher {
     }
   }
 
-  /** Executes MGET or MSET: the first keys in batches, and the remaining ones as operations. */
+  /**
+   * Executes MGET or MSET. As many leading keys as possible take the fast path of the key batch,
+   * and each remaining key becomes an `Operation`.
+   */
   #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
     const { keyBatch, maxManyBytes } = this.#context
     const writes = access === 'set'
@@ -522,7 +560,8 @@ export class Dispatcher {
     else if (executed === 0 || isSharded(this.#cache.database))
       this.#manyAndReply(action, writes, args, false, executed)
     else {
-      // An unsharded database reads all keys atomically, so drop the batched values and restart.
+      // In an unsharded database, MGET must read all its keys atomically. The batch has read only
+      // some of them, so drop their values and start again from the first key.
       keyBatch.takeValues()
       this.#manyAndReply(action, writes, args, false, 0)
     }
@@ -583,9 +622,10 @@ export class Dispatcher {
   }
 
   /**
-   * Executes a command of several operations. It is one transaction if it is atomic or its database
-   * is unsharded. Otherwise writes are atomic units and reads run in parallel. The first `executed`
-   * keys are skipped, because the key batch has just read them.
+   * Executes a command that has several operations, such as MGET or DEL. If the command is atomic
+   * or its database is unsharded, the operations run as one transaction. Otherwise writes run as
+   * atomic units, and reads run in parallel. The first `executed` keys are skipped, because the key
+   * batch has already read them.
    */
   #many(
     action: ManyOperations,
@@ -641,7 +681,7 @@ export class Dispatcher {
       if (this.#blocked !== null) this.#unblockedMs = session.clock.now()
       this.#blocked = null
       if (error !== null) reply.error(errorText(error, Op.Get))
-      // `replies` is null only for a call with watched keys.
+      // `replies` is null only if a watched key has changed, and this call watches no keys.
       else for (const one of replies ?? []) reply.encoded(one, false)
       finish()
     }
@@ -661,8 +701,8 @@ export class Dispatcher {
   }
 
   /**
-   * Executes a queued command that has no operations on keys, such as PUBLISH. `reply` is its place
-   * in the reply of EXEC.
+   * Executes a queued command that has no operations on keys, such as PUBLISH. The command writes
+   * its reply to `reply`, as one element of the reply of EXEC.
    */
   #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
     const { command, args } = queued

@@ -21,7 +21,10 @@ import { BufferedReply } from './buffered-reply.ts'
 /** Empty arguments, passed to commands whose reply does not depend on their arguments. */
 export const NO_ARGUMENTS = new Arguments()
 
-/** The pool keeps at most this many idle requests after a burst. Each takes one or two KiB. */
+/**
+ * The pool keeps at most this many idle requests after a burst. Each request takes one or two KiB
+ * of memory.
+ */
 const MAX_IDLE_REQUESTS = 2048
 
 type RequestState = 'idle' | 'running' | 'late' | 'finished'
@@ -44,7 +47,7 @@ export class InFlightRequest {
   startedMs = 0
   /** The client memory that is reserved for the reply. Set until the reply is written. */
   room: Room | null = null
-  /** Holds the reply while earlier replies of the client are missing. */
+  /** Buffers the reply of this request until the client's earlier commands have been answered. */
   readonly held: BufferedReply
   isHeld = false
   next: InFlightRequest | null = null
@@ -65,14 +68,20 @@ export class InFlightRequest {
     return clientKey(this.#key.subarray(0, this.#keyBytes))
   }
 
-  /** Copies the start of the key for the slow log, because the input is overwritten. */
+  /**
+   * Copies the beginning of the key for the slow log, because the input buffer may be overwritten
+   * before the operation finishes.
+   */
   keepKey(): void {
     const { key, keyStart, keyEnd } = this.operation
     this.#keyBytes = Math.min(keyEnd - keyStart, this.#key.length)
     copyBytes(key, keyStart, keyStart + this.#keyBytes, this.#key, 0)
   }
 
-  /** Releases the input that the operation refers to. */
+  /**
+   * Drops the references to the input buffer and to the client, so that an idle request does not
+   * keep them in memory.
+   */
   release(): void {
     this.operation.key = NO_BYTES
     this.operation.value = NO_BYTES

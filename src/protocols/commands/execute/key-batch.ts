@@ -23,9 +23,15 @@ const MAX_BYTES = 128 * 1024
 const SLAB_BYTES = 16 * 1024
 
 export class KeyBatch implements BatchResponses {
-  /** The encoded values that `execute` has read. The caller must move them to another writer. */
+  /**
+   * The values that `execute` has read, encoded as RESP. The caller must move them to another
+   * writer before the next `execute`, because all connections share this buffer.
+   */
   readonly values: BufferedReply = new BufferedReply(null, SLAB_BYTES)
-  /** Bytes that `values` counts against the size limit of a reply. */
+  /**
+   * The size of the entries that `execute` has read, in bytes. The caller checks it against the
+   * size limit of a reply.
+   */
   heldBytes = 0
   readonly #batch = new OperationBatch(MAX_BATCH_CAPACITY)
 
@@ -64,7 +70,10 @@ export class KeyBatch implements BatchResponses {
     return executed
   }
 
-  /** Moves `values` to a reply that stays valid during later commands. */
+  /**
+   * Moves the encoded values into a new buffer and returns it, so that later commands cannot
+   * overwrite them.
+   */
   takeValues(): BufferedReply {
     const values = new BufferedReply()
     this.values.moveTo(values.reply)

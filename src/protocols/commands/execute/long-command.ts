@@ -13,7 +13,10 @@ import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 
-/** Number of keys in one part. Higher: more memory for a command. Lower: more round trips. */
+/**
+ * The number of keys in each part of a command with very many keys. A higher number makes the
+ * command use more memory, and a lower number makes it need more round trips.
+ */
 export const PART_KEYS = 4096
 
 const COLON = 0x3a
@@ -62,7 +65,8 @@ export class LongCommand {
   }
 
   /**
-   * Yields parts that never divide a slot. Only a part with a single slot can exceed `PART_KEYS`.
+   * Splits the command into parts so that all keys of a slot are in the same part. A part has more
+   * than `PART_KEYS` keys only if they are all in one slot.
    */
   *bySlot(database: number): Generator<Arguments> {
     const args = this.#args
@@ -85,8 +89,8 @@ export class LongCommand {
   }
 
   /**
-   * Keeps the reply of the next part. Returns false for an error, which becomes the reply of the
-   * whole command.
+   * Stores the reply of the next part of the command. Returns false if that reply is an error,
+   * which then becomes the reply of the whole command.
    */
   add(reply: Buffer): boolean {
     if (reply[0] === COLON) this.#sum += Number.parseInt(reply.toString('latin1', 1), 10)

@@ -17,8 +17,9 @@ import type { Call, MemberPart, SessionCommand } from '../table/command.ts'
 import { type CommandTable, resolveCommand } from '../table/command-table.ts'
 
 /**
- * The call that makes another member execute its part of a command. The request has the arguments,
- * which the caller has checked, and the response has the result.
+ * The call by which a member asks another member to execute a command such as CLIENT LIST for its
+ * own clients. The request has the command's arguments, already validated, and the response has
+ * that member's result.
  */
 const PART: MemberCall<readonly Buffer[], Buffer> = {
   kind: CallKind.CommandPart,
@@ -34,7 +35,8 @@ export function membersFor({ session, cache }: Call): readonly string[] {
 }
 
 /**
- * Returns an action that runs `part` at this member and at the others. `write` gets all results.
+ * Returns a command action that runs the function `part` at this member and at every other member.
+ * `write` receives the results of all members and writes the reply.
  */
 export function onAllMembers(
   part: MemberPart,
@@ -56,8 +58,9 @@ export function onAllMembers(
 }
 
 /**
- * Runs the part of the command at the other members, where it may be executed twice. Fails with
- * `TRY_AGAIN` if a member does not respond, although the others have executed their parts.
+ * Asks the other members to execute the command for their own clients, and passes their results to
+ * `done`. A member may receive the request twice. If a member does not respond, the call fails with
+ * `TRY_AGAIN`, even though the remaining members have executed the command.
  */
 export function askOthers(call: Call, done: Done<string[]>): void {
   const { args, cache, session } = call
@@ -66,7 +69,11 @@ export function askOthers(call: Call, done: Done<string[]>): void {
   cache.cluster.ask(membersFor(call), PART, words, session.barrier.around(answered))
 }
 
-/** Executes the parts that other members ask for. A command that is invalid here has no effect. */
+/**
+ * Registers the handler for commands such as CLIENT LIST that another member asks this member to
+ * execute for its own clients. A command that is invalid at this member has no effect and gives an
+ * empty result.
+ */
 export function serveParts(cluster: Pick<Cluster, 'answer'>, table: CommandTable, server: RespServerState): void {
   const resultOf = (words: readonly Buffer[]): string => {
     const args = argumentsOf(words)

@@ -54,7 +54,8 @@ export class MultiQueue {
 
   /** Queues a command with a copy of its arguments. Throws `ReplyError` if it is over a limit. */
   add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'cluster' | 'hasRoom'>): void {
-    // Only a member that is alone can refuse now. In a cluster, the key's primary checks at EXEC.
+    // Refuse a write for lack of memory only if this member is the whole cluster. Otherwise the key
+    // may belong to another member, whose memory is checked at EXEC.
     if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasRoom) {
       throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }
@@ -68,7 +69,10 @@ export class MultiQueue {
     this.#commands.push({ command, args: copy })
   }
 
-  /** Throws EXECABORT if `user`, who sends EXEC, must not execute the commands. */
+  /**
+   * Throws EXECABORT if a command was refused after MULTI, or if the permissions of `user`, who
+   * sends EXEC, do not allow all queued commands.
+   */
   checkExec(user: User | null): void {
     if (
       user !== null &&
@@ -81,7 +85,10 @@ export class MultiQueue {
   }
 }
 
-/** The reply to an EXEC that was refused itself, for example because it had arguments. */
+/**
+ * Converts the error for an EXEC that was itself refused, for example because it had arguments,
+ * into the EXECABORT error that Redis sends.
+ */
 export function execAbortOf(error: unknown): unknown {
   if (!(error instanceof ReplyError)) return error
   const reason = error.message.replace(/^ERR /, '')

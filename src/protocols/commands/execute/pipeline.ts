@@ -46,17 +46,20 @@ export interface Output {
    * latest.
    */
   reply(): ReplyWriter
-  /** The parser. To keep its arguments, call `own` and replace `args` by another object. */
+  /**
+   * The connection's parser. A command that needs its arguments later must call `own`, so that the
+   * input buffer is not reused, and must give the parser a new `args` object.
+   */
   readonly source: { args: Arguments; own(): void }
   readonly account: ClientAccount
   /**
-   * The client memory that is reserved for the reply of the command in progress. Single operations
-   * have their own.
+   * The reservation of client memory for the reply of the command in progress. Commands that run in
+   * the pipeline each have their own reservation instead.
    */
   readonly room: Room
   /** Call this after a reply was written with `reply`, to release the memory reserved for it. */
   replied(room: Room): void
-  /** Retries a command that had to wait. */
+  /** Tells the connection to retry the command that could not be started earlier. */
   proceed(): void
 }
 
@@ -65,7 +68,7 @@ export interface PipelineContext {
   readonly commandStats: CommandStats
   readonly logger: Logger
   readonly requestPool: InFlightRequestPool
-  /** Discards replies that the client does not want. */
+  /** A writer that discards its input. It receives the replies that CLIENT REPLY has turned off. */
   readonly nowhere: ReplyWriter
 }
 
@@ -75,14 +78,18 @@ export class Pipeline implements RequestOwner {
   readonly #context: PipelineContext
   readonly #commandStats: CommandStats
   readonly #trace: CommandTrace
-  /** An idle request that is kept for the next command, so that local keys need no pool. */
+  /**
+   * An idle request object that is kept for the next command. A command on a local key finishes
+   * synchronously, so it can reuse this object without going to the shared pool.
+   */
   #spare: InFlightRequest | null = null
   #head: InFlightRequest | null = null
   #tail: InFlightRequest | null = null
   #inFlight = 0
   /**
-   * Number of operations in progress by the low bits of their slot. The list is searched only if
-   * the number is not 0.
+   * The number of operations in progress, indexed by the low 8 bits of their slot. A count of 0
+   * shows that no operation on a slot is in progress, without a search through the list of
+   * requests.
    */
   #slotCounts: Uint8Array | null = null
   /** Idle `Room` objects for reuse. A room reserves client memory for one reply. */
@@ -111,7 +118,10 @@ export class Pipeline implements RequestOwner {
     return this.#head === null
   }
 
-  /** Bytes of the last reply if it waits for earlier ones, else 0. */
+  /**
+   * The size of the newest reply in bytes, if that reply is buffered behind earlier commands.
+   * Otherwise 0.
+   */
   get lastBytes(): number {
     return this.#tail?.isHeld === true ? this.#tail.held.bytes : 0
   }
@@ -121,7 +131,7 @@ export class Pipeline implements RequestOwner {
     this.#spare?.release()
   }
 
-  /** Discards all further replies. */
+  /** Closes the pipeline. The replies of operations that finish later are discarded. */
   close(): void {
     this.#closed = true
   }
@@ -146,7 +156,9 @@ export class Pipeline implements RequestOwner {
     return this.#start(request, command, args, silent)
   }
 
-  /** Same as `begin` for request `i` of a batch. */
+  /**
+   * Starts request `i` of a batch. Returns false if the request has to wait; it then had no effect.
+   */
   beginAt(batch: CommandBatch, i: number): boolean {
     const request = this.#spare ?? this.#context.requestPool.take(this)
     this.#spare = request
@@ -165,7 +177,8 @@ export class Pipeline implements RequestOwner {
   /** Starts the prepared operation. */
   #start(request: InFlightRequest, command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
     const { operation } = request
-    // Adapt first: `#mayBegin` depends on the acknowledgement mode that this sets.
+    // Apply the client's settings first, because they set the operation's acknowledgement mode,
+    // which `#mayBegin` needs.
     adaptTo(this.#session, operation, command.writes, this.#cache)
     if (this.#head !== null && !this.#mayBegin(request)) return false
     const room = this.#rooms.pop() ?? this.#output.account.newRoom()
@@ -190,7 +203,8 @@ export class Pipeline implements RequestOwner {
         this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
       }
       this.#commandStats.count(command.id)
-      // A held reply joins the list, to be sent after the earlier ones.
+      // If the reply was buffered, append the request to the list of pending requests, so that its
+      // reply is sent after the earlier ones.
       if (request.isHeld) {
         this.#chain(request)
         if (request === this.#head) this.#advance()
@@ -218,7 +232,8 @@ export class Pipeline implements RequestOwner {
   #mayBegin(next: InFlightRequest): boolean {
     const { operation } = next
     if (!this.#output.account.hasRoom || this.#head?.room?.isWaiting === true) return false
-    // An operation on two keys runs alone, because only the slots of first keys are counted.
+    // An operation on two keys must not overlap with any other operation. The pipeline tracks only
+    // the slot of each first key, so it could not keep the order on the second key.
     if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
       return false
     const slot = operation.slotIn(this.#cache.database)
@@ -299,7 +314,8 @@ export class Pipeline implements RequestOwner {
   }
 
   /**
-   * Releases the reply memory of a request and ends its tracked read, after its reply was written.
+   * Cleans up after the reply of a request was written: releases the memory reserved for the reply,
+   * and tells CLIENT TRACKING that the read has ended.
    */
   #replied(request: InFlightRequest): void {
     const room = request.room as Room
@@ -310,7 +326,10 @@ export class Pipeline implements RequestOwner {
     request.read = null
   }
 
-  /** Sends the first replies of the list, up to the first operation that is still in progress. */
+  /**
+   * Sends the buffered replies of finished requests in order, and stops at the first request that
+   * is still in progress.
+   */
   #advance(): void {
     let request = this.#head
     while (request !== null && request.state === 'finished') {

@@ -50,19 +50,23 @@ export class ClusterRedirects {
       const target = this.#topology.migrationTarget(slot)
       return target === null ? null : this.#sendTo(target, 'ASK', command, args)
     }
-    // The client accepts reads from replicas. If the copy of this member is too old, the cache
-    // forwards the request to the primary.
+    // Do not redirect a read if the client accepts stale data and this member has a replica of the
+    // slot. If the replica lags too much, the cache forwards the read to the primary.
     if (session.readStaleMs > 0 && !command.writes && this.#topology.hasCopy(slot)) return null
     return this.#sendTo(owner, 'MOVED', command, args)
   }
 
-  /** Returns `null` if the member has no known cluster port. */
+  /**
+   * Returns the MOVED or ASK error that redirects the client to the member `name`. Returns `null`
+   * if that member's port for cluster clients is unknown.
+   */
   #sendTo(name: string, word: 'MOVED' | 'ASK', { row }: ResolvedCommand, args: Arguments): string | null {
     const member = this.#topology.member(name)
     if (member === undefined || member.ports.cluster === 0) return null
     this.#redirectsTotal++
-    // Name the slot that the client computes for the key, even if the database is unsharded,
-    // because the client updates that entry of its map.
+    // The redirect must name the slot that the client computes from the key, because the client
+    // updates that entry of its slot map. In an unsharded database, the key is stored in a
+    // different slot.
     const first = keyAfter(row, args, 0)
     const slot = slotOfClientKey(args.buffer, args.start(first), args.end(first))
     return `${word} ${slot} ${member.host}:${member.ports.cluster}`

@@ -58,7 +58,7 @@ interface Part {
   readonly from: number
   readonly to: number
   readonly refused: string | null
-  /** The command is atomic and has keys of several slots. */
+  /** True if the command must be atomic and has keys in several slots. */
   readonly spansSlots: boolean
 }
 
@@ -71,7 +71,10 @@ interface Unit {
   database: number
 }
 
-/** Ends a step of the transaction. `goOn` is false if the reply of EXEC is already complete. */
+/**
+ * The callback that each step of the transaction calls when it has finished. `goOn` is false if the
+ * reply of EXEC is already complete, so that no further step is needed.
+ */
 type Next = (goOn: boolean) => void
 
 export interface TransactionOptions {
@@ -91,7 +94,10 @@ export interface TransactionOptions {
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
   readonly done: () => void
-  /** No further command is executed when the replies have this size. */
+  /**
+   * The size limit for all replies of the transaction, in bytes. Beyond it, further commands get an
+   * error reply instead of being executed.
+   */
   readonly maxReplyBytes: number
   /** True for EXEC. False if the queue holds a single command of a script. */
   readonly isExec: boolean
@@ -99,7 +105,10 @@ export interface TransactionOptions {
   readonly gone: () => boolean
 }
 
-/** Commands without keys on which the following commands depend. */
+/**
+ * Commands without keys that affect the commands after them in a transaction, as AUTH does. They
+ * must be executed at their position in the queue.
+ */
 const PREPARING: ReadonlySet<string> = new Set(['auth', 'hello', 'client|ack', 'script|load', 'debug'])
 
 export class TransactionExecutor {
@@ -107,16 +116,22 @@ export class TransactionExecutor {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #slice: TimeSlice
-  /** Queue positions: `#at` is the next command to answer, `#end` the next one to add to a unit. */
+  /**
+   * Two positions in the queue of commands: `#at` is the next command whose reply is written, and
+   * `#end` is the next command to add to an atomic unit.
+   */
   #at = 0
   #end = 0
-  /** The atomic unit that is being collected. `null` while replies are written. */
+  /**
+   * The atomic unit to which queued commands are currently being added. `null` while the replies of
+   * an executed unit are written.
+   */
   #unit: Unit | null
   /** True once the first atomic unit has been executed and the reply of EXEC has begun. */
   #begun = false
   /** Functions that write the replies of executed commands, by position in the queue. */
   readonly #replies = new Map<number, () => void>()
-  /** Bytes of values that are, or will be, in the reply. */
+  /** The bytes of all values that the transaction has read so far for the reply of EXEC. */
   #held = 0
 
   constructor(options: TransactionOptions) {
@@ -235,7 +250,10 @@ export class TransactionExecutor {
     }
   }
 
-  /** Continues with the replies after an atomic unit. The first unit starts the array of EXEC. */
+  /**
+   * Called after an atomic unit has been executed, to go on with writing its replies. After the
+   * first unit, it writes the array header of the reply of EXEC.
+   */
   #executed(next: Next): void {
     if (!this.#begun) this.#reply.array(this.#queue.length)
     this.#begun = true
@@ -295,7 +313,10 @@ export class TransactionExecutor {
     })
   }
 
-  /** Executes commands whose operations are known in advance. */
+  /**
+   * Executes an atomic unit as a fixed list of operations. This is possible if no command's
+   * operations depend on the result of an earlier operation.
+   */
   #transact(unitCommands: readonly IndexedCommand[], watches: readonly Watch[], next: Next): void {
     const first = !this.#begun
     const operations = watches.map(requirement)
@@ -360,7 +381,8 @@ export class TransactionExecutor {
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
         action.writeReply(this.#reply, outcome, unitCommand.args, action.needsTime === true ? this.#cache.nowMs : 0)
-        // Free the value at once: the outcome owns a copy, which may be a whole collection.
+        // Free the memory of a large value right away instead of waiting for garbage collection.
+        // That is safe because the value is a private copy, and it can be a whole collection.
         if (outcomeBytes(outcome) > SMALL_RESULT_BYTES) garbage.discard((outcome.entry as Entry).value.buffer)
       }
     }
@@ -381,8 +403,9 @@ function isOnKeys({ action }: ResolvedCommand): boolean {
 }
 
 /**
- * Whether a command ends an atomic unit. Such a command cannot be part of a unit, and must keep its
- * place between the commands on keys: it may use any key, or later commands depend on it.
+ * Whether a queued command splits the transaction, so that the commands before and after it form
+ * separate atomic units. Such a command cannot run inside a unit, but must keep its position,
+ * because it may use any key or because later commands depend on it.
  */
 function divides({ command, args }: Queued, database: number): boolean {
   const { action, row, reads, writes, name } = command
@@ -394,8 +417,9 @@ function divides({ command, args }: Queued, database: number): boolean {
 const CALL_SCRIPT = Buffer.from('return redis.pcall(unpack(ARGV))')
 
 /**
- * Wraps a command on all keys, such as KEYS, in a script, so that it can join an atomic unit. The
- * script carries the user to the primary, which checks the permissions.
+ * Wraps a command on all keys, such as KEYS, in a Lua script, so that the command can be part of an
+ * atomic unit. The script is sent to the primary with the user's name, so that the primary can
+ * check the permissions.
  */
 function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['script']> {
   return (args, session) => {

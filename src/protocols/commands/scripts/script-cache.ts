@@ -31,7 +31,10 @@ const KEEP = 0x4b
 const WANTED = 0x57
 const FLUSH = 0x46
 
-/** Returns the sources of all loaded scripts except those with the given SHA-1s. */
+/**
+ * The call that asks another member for the sources of its scripts of SCRIPT LOAD. The request
+ * lists the SHA-1s that the caller already has, and these scripts are left out.
+ */
 const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
   kind: CallKind.LoadedScripts,
   request: list(u32, text),
@@ -42,7 +45,10 @@ interface Stored {
   readonly script: Script
   /** True if SCRIPT LOAD has stored the script. It is then never evicted. */
   loaded: boolean
-  /** True if the script was used since eviction last considered it. */
+  /**
+   * True if the script has been used since eviction last looked at it. Such a script is skipped
+   * once (second-chance algorithm).
+   */
   used: boolean
 }
 
@@ -87,7 +93,10 @@ export class ScriptCache {
     return this.#loadedBytes + sizeOf(body) <= MAX_LOADED_BYTES
   }
 
-  /** Stores a valid script at all reachable members. The others fetch it when they need it. */
+  /**
+   * Stores a valid script at all reachable members. A member that is unreachable now fetches the
+   * script when it needs it.
+   */
   load(body: Buffer, done: () => void): void {
     this.#cluster.publish(MEMBER_CHANNEL, message(LOAD, body), done)
   }
@@ -101,7 +110,10 @@ export class ScriptCache {
     this.#cluster.publish(MEMBER_CHANNEL, message(FLUSH), done)
   }
 
-  /** Handles a message on `MEMBER_CHANNEL`. */
+  /**
+   * Handles a message about scripts that a member has published: a script to store, a request for a
+   * script, or SCRIPT FLUSH.
+   */
   receive(bytes: Buffer): void {
     const type = bytes[0]
     const body = bytes.subarray(1)
@@ -124,8 +136,8 @@ export class ScriptCache {
   }
 
   /**
-   * Copies the loaded scripts of another member that are missing here. Only one member is asked at
-   * a time, so that each script is sent once.
+   * Copies the scripts of SCRIPT LOAD that `member` has and this member lacks. Only one member is
+   * asked at a time, because several members would otherwise all send the same scripts.
    */
   #copyFrom(member: string, done: (isComplete: boolean) => void): void {
     if (this.#isCopying) {

@@ -54,24 +54,28 @@ export interface ScriptRunnerOptions {
   readonly table: CommandTable
   readonly atomic: AtomicCommands
   readonly logger: Logger
-  /** Creates a session for a script that a client of another member runs as this user. */
+  /**
+   * Creates the session in which a script runs if another member has forwarded it. `user` is the
+   * name of the user who called the script.
+   */
   readonly session: (user: string) => Session
   /** Limit for the reply to one command of a script. */
   readonly maxReplyBytes: number
 }
 
-/** What a script can use while it runs without interruption. */
+/** The state of a script that runs atomically, and its access to the keys. */
 interface Atomic {
   readonly execute: Execute
   /** Whether the script may use the key in argument `i`. */
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** True if the script runs at the primary of an unsharded database, so all keys are local. */
   readonly hasDatabase: boolean
-  /** True once the script has called a command. */
+  /** True once the script has called its first command. */
   hasCalled: boolean
   /**
-   * Set if the script may be attempted several times. Holds its deferred side effects, and the
-   * replies to TIME that each attempt must repeat.
+   * Set if the script may be executed more than once before its writes are committed. `effects` has
+   * the side effects that are deferred until the commit. `times` has the replies to TIME, which
+   * must be the same in every attempt.
    */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -86,15 +90,16 @@ interface Context {
 }
 
 /**
- * The requester of all writes of a script without keys. They do not wait for the disk one by one:
- * the script waits once, at its end.
+ * Represents a script without keys as the requester of its writes. These writes do not each wait
+ * until they are on disk. Instead, the script waits for the disk once, at its end.
  */
 class ScriptWriter implements Requester {
   readonly syncsLater = true
   hasWritten = false
   /**
-   * Estimated Lua memory for large replies to the script's writes. It is charged to the client, so
-   * that the memory use of other scripts cannot abort this one after a pop.
+   * The estimated Lua memory, in bytes, of large replies to the script's writes, such as popped
+   * items. This memory is charged to the script's client. Otherwise the memory use of other scripts
+   * could abort this script after a pop, and the items would be lost.
    */
   ownBytes = 0
   readonly #session: Session
@@ -119,7 +124,10 @@ class ScriptWriter implements Requester {
 
 const SHA_LENGTH = 40
 const LENGTH_BYTES = 4
-/** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
+/**
+ * The length of `*1\r\n`. A script's command may run as a transaction of one command, and this
+ * array header is then stripped from the reply.
+ */
 const ARRAY_HEADER_BYTES = 4
 const STAR = 0x2a
 /**
@@ -140,18 +148,25 @@ const WAITS =
 const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
 const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
 /**
- * Limit for the deferred messages of a script. They are all published in one event-loop turn after
- * its writes, outside its time limit.
+ * The limit for the total bytes of PUBLISH messages that a script defers until its writes are
+ * committed. The messages are all published in one event-loop turn, which the script's time limit
+ * does not cover.
  */
 const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
-/** Bytes that each deferred message counts in addition to its length. */
+/**
+ * Each deferred PUBLISH message counts this many bytes toward `MAX_EFFECTS_BYTES` in addition to
+ * its length, so that the number of short messages is limited too.
+ */
 const EFFECT_BYTES = 1024
 const PUBLISHES_TOO_MUCH = 'ERR A script with keys of several slots can publish at most 4 MiB, or 4000 short messages'
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
   readonly #options: ScriptRunnerOptions
-  /** The reply buffer that the commands of atomic scripts share, because they reply at once. */
+  /**
+   * The buffer for the reply of a command that an atomic script calls. All atomic scripts can share
+   * one buffer, because their commands reply synchronously.
+   */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
 
@@ -269,8 +284,8 @@ export class ScriptRunner implements Scripts {
     if (room === null) start()
     else
       room.wait(UNKNOWN_BYTES, (error) => {
-        // Release the reserved memory: the script may run for minutes, and each of its commands
-        // reserves its own.
+        // Release the client memory that was just reserved. The script may run for minutes, and
+        // each of its commands reserves memory for its own reply.
         room.release()
         if (error === null) start()
         else done(errorText(error, Op.Get))
@@ -287,11 +302,13 @@ export class ScriptRunner implements Scripts {
     const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
     const keep = (result: Buffer): void => {
       reply = result
-      // The reply may have to wait for a replica.
+      // Charge a large reply to the client's memory, because the reply may stay in memory until a
+      // replica has acknowledged the script's writes.
       if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
     }
     session.cache.atomically({
-      // Without keys, use an empty one: in an unsharded database, every key has the same slot.
+      // A script without keys is routed by an empty key. Any key would do, because all keys of an
+      // unsharded database are in one slot.
       keys: keys.length === 0 ? [NO_BYTES] : keys,
       stores: !script.readOnly,
       ack: script.readOnly ? AckMode.Local : session.ack,
@@ -322,12 +339,14 @@ export class ScriptRunner implements Scripts {
     return {
       readOnly,
       run: (unit) => {
-        // Give each attempt the same seed for `math.random`, so that it repeats its commands.
+        // A script with keys in several slots may be attempted more than once. Give each attempt
+        // the same seed for `math.random`, so that all attempts call the same commands.
         if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
         return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
       },
       encode: () => {
-        // Track all declared keys, because another member does not report which ones were read.
+        // The script will run at another member, which does not report the keys that it reads. So
+        // register all declared keys for CLIENT TRACKING.
         for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
         return encodeRequest(input, readOnly)
       },
@@ -362,7 +381,10 @@ export class ScriptRunner implements Scripts {
     }
   }
 
-  /** Reads the result of `encodeRequest`. The keys of the script are the first of `routedKeys`. */
+  /**
+   * Decodes a script request that another member has built with `encodeRequest`. The request has
+   * only the number of the script's keys; the keys themselves are at the start of `routedKeys`.
+   */
   #decode(request: Buffer, routedKeys: readonly Buffer[]): { input: ScriptInput; readOnly: boolean } {
     const reader = new ByteReader(request)
     const readOnly = reader.u8() === 1
@@ -385,8 +407,9 @@ export class ScriptRunner implements Scripts {
   }
 
   /**
-   * Runs a script without interruption. `times` holds the replies to TIME from earlier attempts, so
-   * that the script repeats its commands.
+   * Runs a script without interruption. If this is a repeated attempt, `times` has the replies to
+   * TIME from the earlier attempts. The script gets the same replies again, so that it calls the
+   * same commands.
    */
   #runAtomically(
     session: Session,
@@ -396,8 +419,8 @@ export class ScriptRunner implements Scripts {
     times: Buffer[] = [],
   ): Buffer {
     const call = this.#callOf({ session, readOnly, atomic: this.#atomicOf(session, input, unit, times) })
-    // A transaction executes SELECT only after its atomic unit, so the session may still be in
-    // another database than the script.
+    // Switch to the script's database while it runs. In a transaction, a SELECT that was queued
+    // before the script has not changed the session yet.
     const { database } = session
     if (unit.database !== database) session.select(unit.database)
     try {
@@ -416,12 +439,14 @@ export class ScriptRunner implements Scripts {
 
   #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
     const execute: Execute = (operation) => {
-      // Only the declared keys are locked, not the targets of MOVE and COPY in other databases.
+      // Refuse MOVE or COPY to another database if the target may be outside the script's slot.
+      // Only the declared keys are locked, and the target key is not among them.
       const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
       const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
       if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
         throw new ReplyError(NOT_LOCAL)
-      // Limit the result of a write, because popped items that do not fit into Lua would be lost.
+      // Limit the result size of a write to what fits into Lua's memory. Otherwise a pop could
+      // remove items that the script cannot receive, and they would be lost.
       if (operationRow(operation.code)?.writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
       return unit.execute(operation)
     }
@@ -432,8 +457,9 @@ export class ScriptRunner implements Scripts {
   }
 
   /**
-   * The keys that an atomic script may use: if its request has keys of one slot, all keys of this
-   * slot, else only the declared ones. With a single member, all keys.
+   * Returns the test for the keys that an atomic script may use. If the declared keys are all in
+   * one slot, the script may use any key of that slot. Otherwise it may use only the declared keys.
+   * If the cluster has a single member, it may use any key.
    */
   #usable(keys: readonly Buffer[], { database, spansSlots }: Omit<ScriptUnit, 'time'>): Atomic['mayUse'] {
     const { cache } = this.#options
@@ -460,7 +486,8 @@ export class ScriptRunner implements Scripts {
       return repeats.times[repeats.timesRead++] as Buffer
     }
     if (result !== null) return result
-    // A pending PUBLISH returns 0, because the number of its receivers is not known yet.
+    // An atomic script cannot wait for other members. So a PUBLISH that is still in progress
+    // returns 0 as its number of receivers.
     if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
     this.#reportRefusal(context, args, WAITS)
     return errorReply(WAITS)
@@ -531,7 +558,7 @@ export class ScriptRunner implements Scripts {
           isExec: false,
           adapt: (operation) => {
             adaptTo(session, operation, command.writes, cache)
-            // Read from the primary, because the script may write what it has read.
+            // Never read from a replica, because the script could write stale data back.
             operation.maxStaleMs = 0
             if (!command.writes) return
             scriptWriter?.adopt(operation)
@@ -545,8 +572,8 @@ export class ScriptRunner implements Scripts {
           done: () => {
             const bytes = reply.toBuffer()
             if (command.writes) scriptWriter?.replied(bytes.length)
-            // Keep only part of the script's memory reserved, so that the reply of the next command
-            // still fits.
+            // Shrink the client's memory reservation to a part of the script's memory, so that
+            // there is memory left for the reply of the script's next command.
             session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
@@ -570,8 +597,8 @@ export class ScriptRunner implements Scripts {
 }
 
 /**
- * Whether a script may pause: it may call SCAN or KEYS, and its database is not sharded. Other
- * scripts avoid the cost of a slot lock and of a stack that can be suspended.
+ * Whether a script may be suspended while it runs. Only scripts that list keys in an unsharded
+ * database may, because suspending costs a lock and a separate stack.
  */
 function mayPause({ script }: ScriptInput, database: number): boolean {
   return script.listsKeys && !isSharded(database)
@@ -602,7 +629,10 @@ function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments
   return args
 }
 
-/** Calls `resolveCommand`, and throws the errors that Redis has for scripts. */
+/**
+ * Looks up the command that a script calls, and checks its number of arguments. Throws the error
+ * messages that Redis uses in scripts, which differ from those for clients.
+ */
 function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
   try {
     return resolveCommand(table.find(args), args)

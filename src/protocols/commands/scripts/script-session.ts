@@ -15,7 +15,8 @@ export const NO_CONNECTION: SessionControl = {
   discard: nothing,
   end: nothing,
   destroy: nothing,
-  // Rethrow, so that the script gets an error reply.
+  // There is no connection to close after an internal error. Rethrow the error, so that the script
+  // gets an error reply.
   fail: (error) => {
     throw error
   },
@@ -32,7 +33,10 @@ export const NO_CONNECTION: SessionControl = {
   inputBytes: 0,
 }
 
-/** `user` is the name of the user who runs the script. */
+/**
+ * Creates a session without a connection, in which a forwarded script runs with the permissions of
+ * the user named `user`.
+ */
 export function scriptSession(server: RespServerState, cache: Cache, user: string): Session {
   const session = new Session({
     id: 0,

@@ -29,7 +29,10 @@ interface TracedCommand {
   readonly row: { readonly flags: readonly string[] }
 }
 
-/** With a slow log threshold below this, even single operations on local keys must be timed. */
+/**
+ * If the slow log threshold is below this duration, even a single operation on a local key can
+ * exceed it, so every command must be timed.
+ */
 const SINGLE_OPERATION_MS = 1
 const MAX_MONITORED_BYTES = 4096
 /** The slow log keeps at most this many arguments of a command, as in Redis. */
@@ -38,7 +41,7 @@ const MAX_LOGGED_ARGUMENTS = 32
 export class CommandTrace {
   readonly requests: RequestLog
   readonly latency = new LatencyMonitor()
-  /** Threshold of the latency monitor. 0: off. */
+  /** The latency monitor records commands that take at least this many ms. 0 turns it off. */
   latencyThresholdMs = 0
   readonly #clock: Clock
   readonly #monitors = new Set<TracedClient>()
@@ -53,7 +56,10 @@ export class CommandTrace {
     return this.#monitors.size > 0 || this.requests.thresholdMs < SINGLE_OPERATION_MS
   }
 
-  /** The lowest duration that is reported to `finished`. */
+  /**
+   * The duration in ms from which a command must be reported to `finished`: the lower one of the
+   * thresholds of the slow log and the latency monitor.
+   */
   get thresholdMs(): number {
     return Math.min(this.requests.thresholdMs, this.latencyThresholdMs || Number.POSITIVE_INFINITY)
   }
@@ -71,8 +77,8 @@ export class CommandTrace {
   }
 
   /**
-   * Call this before a command is executed. MONITOR does not show administrative commands. The
-   * address is `lua` for commands of scripts.
+   * Sends a command to all MONITOR clients, unless it is an administrative command. Call this
+   * before the command is executed. For a command of a script, `address` is `lua`.
    */
   started(client: TracedClient, command: TracedCommand, args: Arguments, address: string = client.address): void {
     if (this.#monitors.size === 0 || command.row.flags.includes('admin')) return
@@ -83,7 +89,10 @@ export class CommandTrace {
     for (const monitor of this.#monitors) monitor.control.send((reply) => reply.simple(line))
   }
 
-  /** Call this when a command has taken at least `thresholdMs`. `args` may be empty. */
+  /**
+   * Records a slow command in the slow log and the latency monitor. Call this when a command has
+   * taken at least `thresholdMs`. `args` may be empty.
+   */
   finished(client: TracedClient, command: TracedCommand, args: Arguments, key: Buffer | null, timing: Timing): void {
     if (command.row.flags.includes('blocking')) return
     const { durationMs } = timing

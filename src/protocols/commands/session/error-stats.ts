@@ -3,8 +3,8 @@
  */
 
 /**
- * Limit for the number of distinct error codes, because scripts can reply with any word. Errors
- * with further codes count only in the total.
+ * Limit for the number of distinct error codes, because scripts can reply with any word. Beyond the
+ * limit, an error with a new code is counted only in the total number of errors.
  */
 const MAX_CODES = 128
 const MAX_CODE_CHARS = 64
@@ -34,7 +34,10 @@ export class ErrorStats {
     return this.#byCommand
   }
 
-  /** Counts an error reply. `text` has no type byte. `command` is missing if it is unknown. */
+  /**
+   * Counts an error reply. `text` is the error without the leading `-`. `command` is the name of
+   * the command that failed, if it is known.
+   */
   count(text: string, command?: string): void {
     if (command !== undefined) {
       const errors = this.#byCommand.get(command) ?? { rejected: 0, failed: 0 }

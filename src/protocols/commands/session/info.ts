@@ -20,7 +20,10 @@ export function isWanted(section: string, wanted: readonly string[]): boolean {
   return wanted.some((one) => one === name || EVERYTHING.has(one)) || (byDefault && !NOT_BY_DEFAULT.has(name))
 }
 
-/** Builds the Keyspace section. Parsers expect `avg_ttl`, so it is 0: "no estimate" in Redis. */
+/**
+ * Builds the Keyspace section of INFO. The average TTL is not tracked, but clients expect the field
+ * `avg_ttl`. It is therefore always 0, which means "no estimate" in Redis.
+ */
 export function keyspaceSection(sizes: readonly DatabaseSize[]): InfoSection {
   const fields = sizes.flatMap(({ keys, expiring }, database): [string, string][] =>
     keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring},avg_ttl=0`]],

@@ -13,19 +13,30 @@ import type { Clock } from '../../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
 import { TrackedClient, type TrackedSession, type TrackingOptions } from './tracked-client.ts'
 
-/** Default limit for the number of tracked keys. Each takes about 300 bytes of the heap. */
+/**
+ * Default limit for the number of tracked keys. Each tracked key takes about 300 bytes of the heap.
+ */
 const MAX_KEYS = 100_000
 
-/** Number of counters in the filter of tracked keys, 4 bytes each. Must be a power of two. */
+/**
+ * The number of counters, 4 bytes each, in the hash filter that tells quickly whether a key may be
+ * tracked. Must be a power of two.
+ */
 const FILTER_BUCKETS = 2 ** 18
-/** The filter hashes only this many characters from the end of a key. */
+/**
+ * Only the last characters of a key, at most this many, are hashed for the filter of tracked keys.
+ */
 const HASHED_LENGTH = 32
 
-/** Clients in broadcast mode with one prefix. */
+/**
+ * The clients that track one key prefix in broadcast mode (BCAST), and the changes to report to
+ * them.
+ */
 interface Prefix {
   readonly clients: Set<TrackedClient>
   /**
-   * The keys that have changed in this event-loop turn, each with the origin of its last change.
+   * The keys that have changed in this event-loop turn. Each maps to the client that made its last
+   * change, so that NOLOOP can skip that client.
    */
   readonly changed: Map<string, string>
 }
@@ -36,13 +47,14 @@ export class KeyTracking implements ChangeListener {
   /** The clients with tracking turned on, by client ID. */
   readonly #clients = new Map<number, TrackedClient>()
   /**
-   * The IDs of the clients that have read each key, including some that have disconnected. The keys
-   * are in the order of their first read.
+   * For each tracked key, the IDs of the clients that have read it, including some that have
+   * disconnected. The keys are in the order of their first read.
    */
   readonly #readers = new Map<string, Set<number>>()
   /**
-   * A counting filter: the number of tracked keys for each hash value. Most changes concern no
-   * client, and looking up a new string in a `Map` costs several times as much as this filter.
+   * A counting filter: the number of tracked keys for each hash value. A count of 0 shows that a
+   * changed key is not tracked, which is the common case. This check is several times cheaper than
+   * looking the key up in a `Map`.
    */
   readonly #filter = new Uint32Array(FILTER_BUCKETS)
   readonly #prefixes = new Map<string, Prefix>()
@@ -50,7 +62,10 @@ export class KeyTracking implements ChangeListener {
   readonly #changed = new Map<TrackedClient, Set<string>>()
   #isDue = false
   #maxKeys = MAX_KEYS
-  /** Ends the observation of changes. `null` without clients. */
+  /**
+   * The function that unsubscribes from the cluster's key changes. `null` while no client has
+   * tracking turned on.
+   */
   #stop: (() => void) | null = null
   #isObserving = false
   #waiting: (() => void)[] = []
@@ -90,8 +105,8 @@ export class KeyTracking implements ChangeListener {
   }
 
   /**
-   * Turns tracking on, or changes its options. `ready` is called when the member hears of all
-   * changes, now or within a second.
+   * Turns tracking on for a client, or changes its options. `ready` is called once this member
+   * receives the key changes of all members, which is immediately or within a second.
    */
   turnOn(session: TrackedSession, options: TrackingOptions, prefixes: readonly string[], ready: () => void): void {
     session.tracking ??= new TrackedClient(session, options, this)
@@ -160,8 +175,9 @@ export class KeyTracking implements ChangeListener {
   }
 
   /**
-   * Tells the clients that all keys with a prefix were invalidated. Clients in broadcast mode drop
-   * everything, because the names of those keys are not known. O(keys).
+   * Tells the tracking clients that all keys with `prefix` were invalidated. A client in broadcast
+   * mode whose prefix overlaps is told to drop its whole cache, because the names of the
+   * invalidated keys are not known. O(keys).
    */
   invalidated(prefix: string): void {
     for (const key of this.#readers.keys()) if (key.startsWith(prefix)) this.#invalidate(key, '')
@@ -185,8 +201,9 @@ export class KeyTracking implements ChangeListener {
       const client = this.#clients.get(id)
       if (client === undefined || client.options.broadcast) continue
       if (isOwn(client, origin)) {
-        // Keep tracking the key: the report of the client's own change can arrive from another
-        // member after the client has read the key again.
+        // The client made this change itself and gets no invalidation (NOLOOP). Keep tracking the
+        // key anyway: the change may be reported late by another member, after the client has read
+        // the key again.
         this.remember(key, client)
         continue
       }
@@ -235,7 +252,10 @@ export class KeyTracking implements ChangeListener {
   }
 }
 
-/** Returns the filter bucket of a key, from the FNV-1a hash of its end. */
+/**
+ * Returns the index of the key's counter in the filter of tracked keys. The index comes from an
+ * FNV-1a hash of the key's last characters.
+ */
 function bucketOf(key: string): number {
   let hash = 0x811c9dc5
   for (let i = Math.max(0, key.length - HASHED_LENGTH); i < key.length; i++)

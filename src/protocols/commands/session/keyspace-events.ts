@@ -19,33 +19,46 @@ import type { PubSub } from './pubsub.ts'
 /** The name of the CONFIG parameter that selects the events. */
 export const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
-/** The event classes that the flag `A` stands for. There are no modules, so `d` has no events. */
+/**
+ * The classes of keyspace events that the flag `A` stands for. The class `d` (module events) is
+ * accepted but never fires, because there are no modules.
+ */
 const ALL = 'g$lshzxetd'
 /** All flags, in the order in which CONFIG GET returns them. */
 const FLAGS = `${ALL}nKE`
 
 interface Setting {
   readonly flags: string
-  /** Cluster time of the CONFIG SET. 0 for the start option, which other members do not adopt. */
+  /**
+   * The cluster time, in ms, at which CONFIG SET changed the flags. It is 0 if the flags come from
+   * this member's startup options, and other members never adopt such flags.
+   */
   readonly ms: number
 }
 
 const SETTING = struct<Setting>({ flags: text, ms: checked(u48, 'the time of a setting', (ms) => ms < 2 ** 47) })
-/** The call that sends the caller's setting to another member, and returns the later of the two. */
+/**
+ * The call by which two members reconcile `notify-keyspace-events`: the request has the caller's
+ * setting, and the response has the newer of the two members' settings.
+ */
 const EXCHANGE: MemberCall<Setting, Setting> = { kind: CallKind.KeyspaceEvents, request: SETTING, response: SETTING }
 
 type Members = Pick<Cache, 'cluster' | 'topology' | 'nowMs'>
 
 export class KeyspaceEvents implements ChangeListener {
   /**
-   * Exchanges the flags with the other members. After `sync.run`, they all have the latest ones.
+   * Exchanges the value of `notify-keyspace-events` with the other members. After `sync.run`, all
+   * reachable members have the newest value.
    */
   readonly sync: MemberSync
   readonly #cache: Members
   readonly #pubsub: PubSub
   #flags: ReadonlySet<string>
   #setMs = 0
-  /** Ends the observation of changes. `null` without subscribers. */
+  /**
+   * The function that unsubscribes from the cluster's key changes. `null` while no client is
+   * subscribed to keyspace events.
+   */
   #stop: (() => void) | null = null
   #isObserving = false
   #waiting: (() => void)[] = []
@@ -70,8 +83,8 @@ export class KeyspaceEvents implements ChangeListener {
   }
 
   /**
-   * Sets the flags at all members. After `done`, the subscribers of each member that has responded
-   * get the events. The other members get the flags later.
+   * Sets `notify-keyspace-events` at all members. When `done` is called, the new value is in effect
+   * at every member that has responded. The other members receive it later.
    */
   set(flags: string, done: () => void): void {
     this.sync.run(() => {
@@ -81,8 +94,8 @@ export class KeyspaceEvents implements ChangeListener {
   }
 
   /**
-   * Call this after a client has subscribed. Calls `ready` when the client gets all events, usually
-   * within a second.
+   * Call this after a client has subscribed to a channel or pattern. `ready` is called once the
+   * client is sure to receive the keyspace events of the whole cluster, usually within a second.
    */
   subscribed(ready: () => void): void {
     if (this.#pubsub.hearsKeyEvents) this.sync.run(() => this.#observe(ready))
@@ -98,22 +111,32 @@ export class KeyspaceEvents implements ChangeListener {
     for (const { flag, name } of notifications) if (this.#flags.has(flag)) this.#publish(key, database, name)
   }
 
-  /** An invalidation publishes no events for its keys, like FLUSHALL. */
+  /**
+   * Does nothing: like FLUSHALL, an invalidation by tag or prefix publishes no events for the keys
+   * that it removes.
+   */
   invalidated(): void {}
 
-  /** Events that were missed are lost, as for a subscriber that was disconnected. */
+  /**
+   * Does nothing: if this member has missed key changes, their events are lost, just as they are
+   * for a subscriber that was disconnected.
+   */
   reset(): void {}
 
   get #setting(): Setting {
     return { flags: this.flags, ms: this.#setMs }
   }
 
-  /** Adopts a setting if it is later than that of this member. Ties are broken by the flags. */
+  /**
+   * Adopts a value of `notify-keyspace-events` if it was set later than this member's value. If
+   * both have the same time, the flags that sort higher win, so that all members choose the same.
+   */
   #adopt({ flags, ms }: Setting, ready: () => void): void {
     if (ms > this.#setMs || (ms === this.#setMs && ms > 0 && format(parse(flags)) > this.flags)) {
       this.#flags = parse(flags)
       this.#setMs = ms
-      // Pass the setting on, because its sender may stop before it has told all members.
+      // Forward the new setting to all other members, because the member that sent it may stop
+      // before it has told them.
       this.sync.reset()
     }
     this.#observe(ready)
@@ -155,7 +178,10 @@ export function keyOfChannel(channel: string): Buffer | null {
   return key === undefined ? null : Buffer.from(key, 'latin1')
 }
 
-/** Returns why CONFIG SET refuses the flags, or `null`. */
+/**
+ * Validates a value of `notify-keyspace-events`. Returns the reason why CONFIG SET must refuse it,
+ * or `null` if it is valid.
+ */
 export function refusalOfFlags(flags: string): string | null {
   if (flags.includes('m')) return 'key miss events (m) are not supported'
   return [...flags].every((flag) => flag === 'A' || FLAGS.includes(flag))

@@ -22,19 +22,20 @@ import { TimeSlice } from '../../../lib/time-slice.ts'
  */
 export const MEMBER_CHANNEL: Buffer = Buffer.from('\0scripts')
 /**
- * The internal channel that carries all messages of SPUBLISH between members. A message is the name
- * of the shard channel as a block, followed by the payload.
+ * The internal channel that carries all messages of SPUBLISH between members. A message consists of
+ * the length-prefixed name of the shard channel, followed by the payload.
  */
 export const SHARD_CHANNEL: Buffer = Buffer.from('\0shard')
 /** The prefix of all channels of keyspace notifications. */
 const KEY_EVENTS = '__key'
 
 /**
- * A small message for up to this many receivers is delivered at once, if no other message waits.
+ * A small message with at most this many receivers is delivered synchronously, unless earlier
+ * messages are still queued.
  */
 const FEW_RECEIVERS = 64
 const SMALL_BYTES = 4096
-/** Bytes that a waiting message needs for each of its receivers. */
+/** The memory that a queued message uses for each of its receivers, in bytes. */
 const RECEIVER_BYTES = 8
 const MAX_WAITING_BYTES = 16 * 1024 * 1024
 
@@ -49,7 +50,10 @@ interface Delivery {
   readonly message: Buffer
   readonly key: Buffer | null
   readonly receivers: readonly Receiver[]
-  /** Receivers that are subscribed now. */
+  /**
+   * The live set of subscribers. A receiver that has left this set since the message was published
+   * is skipped.
+   */
   readonly listening: ReadonlySet<Receiver>
   /** Index of the next receiver. */
   next: number
@@ -95,7 +99,10 @@ export class PubSub {
     return this.#patterns.size
   }
 
-  /** Whether a client may have subscribed to events of `KeyspaceEvents`. */
+  /**
+   * True if a client of this member is subscribed to a channel or pattern that may match keyspace
+   * notifications.
+   */
   get hearsKeyEvents(): boolean {
     return this.#keyEventNames > 0
   }
@@ -142,7 +149,8 @@ export class PubSub {
    * Delivers a message to all subscribers, now or in later time slices. Returns their number. The
    * arguments need to be valid during the call only. O(receivers + patterns).
    *
-   * A message about a `key` reaches only those who may read the key. The key must not change.
+   * If `key` is given, the message reaches only subscribers that may read that key. The caller must
+   * not modify the buffer `key` afterwards.
    */
   deliver(channel: Buffer, message: Buffer, key: Buffer | null = null): number {
     const channelReceivers = this.#channels.channel.get(channel.toString('latin1'))
@@ -155,7 +163,8 @@ export class PubSub {
   }
 
   /**
-   * Like `deliver`, for a message on `SHARD_CHANNEL`. `both` has the channel name and the payload.
+   * Delivers a message of SPUBLISH to the subscribers of its shard channel, and returns their
+   * number. `both` has the length-prefixed channel name, followed by the payload.
    */
   deliverToShard(both: Buffer): number {
     const reader = new ByteReader(both)
@@ -217,7 +226,10 @@ export class PubSub {
   }
 }
 
-/** Whether a pattern may match keyspace notifications. Only its literal prefix is compared. */
+/**
+ * Whether a subscribed pattern may match a channel of keyspace notifications. Only the part of the
+ * pattern before its first wildcard is compared.
+ */
 function mayMatchKeyEvents(pattern: string): boolean {
   const literal = pattern.replace(/[*?[\\].*/s, '')
   return literal.startsWith(KEY_EVENTS) || (literal !== pattern && KEY_EVENTS.startsWith(literal))

@@ -1,9 +1,10 @@
 /**
  * Refusals: describes error replies for the refusal log, without values and secrets.
  *
- * An error that repeats an argument has it in single quotes, so quoted text is removed unless it is
- * a name. A script can put any value into its error, so only its position is kept. The commands
- * that a script calls are reported separately, with their reasons.
+ * Error messages put the client's arguments in single quotes, so quoted text is removed unless it
+ * is a name. A script can put any value into its error message, so only the position of the error
+ * in the script is kept. The commands that a script calls are reported separately, with their
+ * reasons.
  */
 import { ERRORS } from '../../../model/errors.ts'
 import type { Refusal } from '../../../observability/refusal-log.ts'
@@ -14,7 +15,7 @@ import type { Refusal } from '../../../observability/refusal-log.ts'
  */
 export type ErrorSource = 'command' | 'script' | 'call'
 
-/** The known error codes. Scripts can invent further ones, which count as `ERR`. */
+/** The known error codes. A script can reply with any other code, which is logged as `ERR`. */
 const CODES: ReadonlySet<string> = new Set([
   ...Object.values(ERRORS).map(({ resp }) => resp),
   ...'ASK BUSYGROUP BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOGROUP NOPROTO NOSCRIPT NOTBUSY'.split(' '),
@@ -25,11 +26,17 @@ const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED',
 /** Libraries and exporters try these commands to learn what the server supports. */
 const PROBES =
   /^(hello|client\|(setinfo|maint_notifications|capa)|readonly|(cluster|command|commandlog|module|sentinel)(\|.*)?)$/
-/** Login errors are never routine, even if the command is one of `PROBES`. */
+/**
+ * An error with one of these codes is a failed login. It always indicates a problem, even if the
+ * command is one that libraries only send to probe for features.
+ */
 const LOGIN_CODES: ReadonlySet<string> = new Set(['DENIED', 'NOAUTH', 'WRONGPASS'])
 
 const UNKNOWN = /^ERR (?:unknown (?:sub)?command|Unknown Redis command called from script: (?:sub)?command) '(.*?)'/s
-/** Only text of this form is logged as a name. Other text may be a value from a broken request. */
+/**
+ * Matches text that looks like a command or parameter name and is therefore safe to log. Any other
+ * text could be a cached value from a malformed request.
+ */
 const NAME = /^[a-z][a-z_.|-]{0,39}$/i
 const MAX_QUOTING_CHARS = 500
 /** Matches the error for a script that the engine has stopped at its time or memory limit. */
@@ -68,10 +75,12 @@ function scriptReason(text: string): string {
 
 function withoutArguments(reason: string, command: string): string {
   const text = reason.replace(/, with args beginning with: .*/s, '').replace(/^(Unsupported option) .*/s, '$1')
-  // Take everything up to the last quote, because an argument can contain quotes itself.
+  // Treat everything from the first quote to the last one as quoted, because an argument can
+  // contain quotes itself.
   const [start, end] = [text.indexOf(" '") + 2, text.lastIndexOf("'")]
   if (start < 2) return text
-  // A long error may have been cut before its closing quote, so drop the whole rest.
+  // A long error message may have been truncated before its closing quote, so remove everything
+  // after the opening quote.
   if (end < start || text.length > MAX_QUOTING_CHARS) return `${text.slice(0, start)}…'`
   const quoted = text.slice(start, end).toLowerCase()
   const isName =

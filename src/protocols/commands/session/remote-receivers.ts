@@ -1,10 +1,12 @@
 /**
  * Remote receivers: REDIRECT of CLIENT TRACKING to a connection at another member.
  *
- * The member of the tracked client sends one report at a time to the member of the receiver, also
- * if nothing has changed. So a report proves that no earlier invalidation is missing. Without
- * reports, the receiver is told to drop all values, until its tracked clients are certainly closed.
- * Their member closes them when a report is not confirmed.
+ * The receiver is the connection that gets the invalidations of a tracked client. The tracked
+ * client's member sends reports with invalidations to the receiver's member, one at a time, and
+ * empty ones as heartbeats. So each report proves that no earlier invalidation is missing. If a
+ * report is not confirmed, the sending member closes its tracked clients. If reports stop arriving,
+ * the receiver is repeatedly told to drop all cached values, until those clients are certainly
+ * closed.
  */
 import type { Cache, MemberCall } from '../../../cache/cache.ts'
 import { type Clock, coalesced, type Timer } from '../../../lib/clock.ts'
@@ -13,20 +15,32 @@ import { CallKind } from '../../../model/call-kind.ts'
 import { type Done, mapDone } from '../../../model/errors.ts'
 import { deliver, type ReceiverLink, type TrackedClient, type TrackedSession, userOf } from './tracked-client.ts'
 
-/** The interval of heartbeats: reports that are sent although there are no invalidations. */
+/**
+ * The interval at which a member sends an empty report as a heartbeat if it has no invalidations to
+ * send.
+ */
 const BEAT_MS = 500
 /**
- * After this time without a report, a receiver is told to drop its values. This is repeated every
- * `BEAT_MS`.
+ * If no report has arrived from another member for this long, invalidations may have been lost. The
+ * REDIRECT targets are then told to drop all cached values, and again every `BEAT_MS`.
  */
 const SILENT_MS = 1500
-/** Tracked clients are closed if the receiver's member does not confirm a report in this time. */
+/**
+ * If the member of a REDIRECT target does not confirm a report of invalidations within this time,
+ * the sending member closes the connections of the affected tracked clients.
+ */
 const UNCONFIRMED_MS = 3000
-/** After this time without a report, the silent member has certainly closed its tracked clients. */
+/**
+ * If no report has arrived from another member for this long, that member has certainly closed its
+ * tracked clients. Their REDIRECT targets then no longer need to be told to drop their values.
+ */
 const FORGOTTEN_MS = BEAT_MS + UNCONFIRMED_MS + 2 * BEAT_MS
-/** If more bytes of keys wait for a report, the receivers are told to drop all values instead. */
+/**
+ * If the changed keys that are queued for the next report exceed this many bytes, the receivers are
+ * told to drop all cached values instead of single keys.
+ */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024
-/** Bytes that each waiting key counts in addition to its length. */
+/** Each queued key counts this many bytes toward `MAX_WAITING_BYTES` in addition to its length. */
 const KEY_OVERHEAD_BYTES = 64
 
 interface Invalidation {
@@ -39,17 +53,23 @@ interface Invalidation {
 
 interface Report {
   /**
-   * Identifies the sending `Link` by the ID of its first client. Each link has its own silence
-   * timer, so that a new link from the same member cannot hide that an earlier one has lost
-   * invalidations.
+   * Identifies the sequence of reports that this report belongs to, by the ID of its first tracked
+   * client. A member's name would not do: if an earlier sequence has broken off and lost
+   * invalidations, reports of a new sequence must not hide that.
    */
   readonly from: number
-  /** The IDs of all connections at the addressed member to which the sender's clients redirect. */
+  /**
+   * The IDs of all connections at the receiving member that are REDIRECT targets of the sending
+   * member's clients.
+   */
   readonly receivers: readonly number[]
   readonly invalidations: readonly Invalidation[]
 }
 
-/** The member that has a connection, and the user of the connection. */
+/**
+ * The result of looking up a client ID: the member to which that client is connected, and the
+ * client's user.
+ */
 export interface Whereabouts {
   readonly member: string
   readonly user: string
@@ -62,8 +82,8 @@ const FIND: MemberCall<number, Whereabouts | null> = {
 }
 
 /**
- * The call that sends a report. The response lists the receivers that have disconnected or have
- * another user.
+ * The call that sends a report of invalidations to another member. The response lists the REDIRECT
+ * targets that have disconnected or that refused an invalidation.
  */
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.Invalidations,
@@ -81,7 +101,10 @@ export class RemoteReceivers {
   readonly #cache: Members
   readonly #clock: Clock
   readonly #sessions: ReadonlyMap<number, TrackedSession>
-  /** The links to the members that have receivers of this member's clients, by member name. */
+  /**
+   * One link for each other member at which a client of this member has its REDIRECT target, by
+   * member name.
+   */
   readonly #links = new Map<string, Link>()
   /**
    * The silence timer of each sending link, by `Report.from`. If it fires before the link's next
@@ -100,15 +123,19 @@ export class RemoteReceivers {
     cache.cluster.answer(REPORT, (report, respond) => respond(this.#receive(report)))
   }
 
-  /** Asks other members for a connection. `null` if none of them has it. */
+  /**
+   * Asks `members` which of them has the client with this ID. `done` receives `null` if none has
+   * it.
+   */
   find(members: readonly string[], id: number, done: Done<Whereabouts | null>): void {
     const first = mapDone(done, (all: readonly (Whereabouts | null)[]) => all.find((one) => one !== null) ?? null)
     this.#cache.cluster.ask(members, FIND, id, first)
   }
 
   /**
-   * Sends the invalidations of a client to its receiver at `member`. `ready` is called when that
-   * member has confirmed a report, or the client was closed.
+   * Starts sending the invalidations of a tracked client to its REDIRECT target at `member`.
+   * `ready` is called when `member` has confirmed the first report, or when the client has been
+   * closed because it did not.
    */
   attach(client: TrackedClient, member: string, ready: () => void): void {
     const link =
@@ -140,7 +167,10 @@ export class RemoteReceivers {
   }
 }
 
-/** The tracked clients of this member whose receivers are at one other member. */
+/**
+ * Sends invalidations to one other member, for all tracked clients of this member whose REDIRECT
+ * targets are connected there.
+ */
 class Link implements ReceiverLink {
   readonly #cache: Members
   readonly #clock: Clock
@@ -215,8 +245,8 @@ class Link implements ReceiverLink {
   }
 
   /**
-   * Ends the link and closes its tracked clients. Their receivers may still be connected, and would
-   * miss the invalidations for what these clients read.
+   * Ends the link and closes the connections of its tracked clients. Otherwise these clients could
+   * go on caching values whose invalidations no longer reach their REDIRECT targets.
    */
   #end(): void {
     this.#state = 'ended'

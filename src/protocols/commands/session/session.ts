@@ -26,12 +26,15 @@ import type { SubscriberHandover } from './subscriber-handover.ts'
 import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
 
-/** The memory for a subscription, a tracked prefix or a watched key, without its text. */
+/**
+ * The estimated memory of one subscription, tracked prefix or watched key, in bytes, not counting
+ * its name.
+ */
 const NAME_BYTES = 400
 
 /** A watched key and its version at the time of WATCH. */
 export interface Watch {
-  /** The stored key, which includes the database. */
+  /** The key as it is stored, that is, with its database prefix. */
   readonly key: Buffer
   readonly ms: number
   readonly counter: number
@@ -39,16 +42,16 @@ export interface Watch {
 }
 
 /**
- * `skip`: the next reply is omitted. `off`: all replies are. `skipping`: CLIENT REPLY SKIP is being
- * executed and has no reply itself.
+ * The state of CLIENT REPLY. `on`: all replies are sent. `off`: none are sent. `skip`: the next
+ * reply is omitted. `skipping`: CLIENT REPLY SKIP itself is being executed, and has no reply.
  */
 export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
 
 /** Operations of the connection that commands use. */
 export interface SessionControl extends Receiver {
   /**
-   * Reserves client memory for the reply of the command in progress. The single operations of the
-   * pipeline have their own.
+   * The reservation of client memory for the reply of the command in progress. Commands that run in
+   * the pipeline each have their own reservation instead.
    */
   readonly room: ResponseRoom | null
   /** Starts a transaction: the next commands are queued. */
@@ -62,8 +65,8 @@ export interface SessionControl extends Receiver {
   /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
   readonly blocked: boolean
   /**
-   * Ends a command that waits for its keys with an error, or as after its timeout. Returns false if
-   * there is none.
+   * Ends a blocked command such as BLPOP, either with an error or as if it had timed out. Returns
+   * false if the client is not blocked on keys.
    */
   unblock(how: 'timeout' | 'error'): boolean
   /** Closes the connection after the pending replies were sent. No further command is executed. */
@@ -76,25 +79,31 @@ export interface SessionControl extends Receiver {
   fail(error: unknown): void
   /** Writes a push message, which is not a reply. It is sent at the end of this event-loop turn. */
   send(write: (reply: ReplyWriter) => void): void
-  /** Bytes of replies that the client has not read, and of input that was not executed. */
+  /**
+   * The bytes of replies that the client has not read yet, and the bytes of its input that have not
+   * been executed yet.
+   */
   readonly outputBytes: number
   readonly inputBytes: number
 }
 
 /** Parameters of CONFIG GET and CONFIG SET. */
 export interface RedisSettings {
-  /** All names, in lower case. */
+  /** Returns the names of all parameters, in lower case. */
   names(): readonly string[]
   get(name: string): string
-  /** Returns the reason why `set` would fail, or `null`. Changes nothing. */
+  /**
+   * Validates a new value without setting it. Returns the reason why it is invalid, or `null` if it
+   * is valid.
+   */
   refusal(name: string, value: string): string | null
-  /** Sets a value that `refusal` has accepted. */
+  /** Sets a parameter. The caller must have validated the value with `refusal`. */
   set(name: string, value: string): void
 }
 
 /** One section of INFO. */
 export interface InfoSection {
-  /** As in Redis: `Server`, `Memory`. */
+  /** The name of the section, capitalized as in Redis: `Server`, `Memory`. */
   readonly name: string
   readonly fields: readonly (readonly [name: string, value: string | number])[]
 }
@@ -105,7 +114,7 @@ export interface Pause {
   readonly writesOnly: boolean
 }
 
-/** Calls of one command. */
+/** The call statistics of one command: the number of calls and their duration. */
 export interface CommandTimes {
   readonly name: string
   readonly calls: number
@@ -130,17 +139,24 @@ export interface ScriptCall {
 export interface ScriptUnit {
   readonly execute: Execute
   readonly database: number
-  /** The request has keys of several slots, so other members provide only declared keys. */
+  /**
+   * True if the request has keys in several slots. The script can then use only its declared keys,
+   * because only these are fetched from other members.
+   */
   readonly spansSlots: boolean
   readonly time: TimeBudget
   /**
-   * Collects side effects such as PUBLISH. Those of the last attempt are executed after its writes.
-   * `totalBytes` is the size of an effect and of all before it.
+   * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
+   * times, only the effects of the last attempt run, after its writes. `totalBytes` is the
+   * cumulative size up to and including that effect.
    */
   readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
 }
 
-/** A script with keys that was found in the script cache and has passed the checks of its flags. */
+/**
+ * A script with keys that is ready to run: its source is known, and the flags in its shebang line
+ * allow this call.
+ */
 export interface PreparedScript {
   readonly readOnly: boolean
   /** Runs the script in an atomic unit, and returns its reply in RESP. */
@@ -163,7 +179,7 @@ export interface Scripts {
   prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void
   /**
    * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
-   * be compiled or there is no room.
+   * be compiled or the script cache is full.
    */
   load(body: Buffer, session: Session, done: (sha: string) => void): void
   /** Tells `done` for each SHA-1 whether any member has the script. */
@@ -206,7 +222,10 @@ export interface RespServerState {
    */
   readonly cluster: boolean
   readonly pause: Pause | null
-  /** Holds back Pub/Sub commands while the subscribers of a stopping member reconnect. */
+  /**
+   * While a member stops, holds back PUBLISH and PUBSUB until that member's subscribers have
+   * reconnected elsewhere, so that they miss no message.
+   */
   readonly handover: Pick<SubscriberHandover, 'isHolding' | 'whenSubscribed'>
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
@@ -228,7 +247,10 @@ export class Session implements Requester, ErrorCounter {
   readonly createdAtMs: number
   readonly server: RespServerState
   readonly control: SessionControl
-  /** Measures the command in progress. The single operations of the pipeline have their own. */
+  /**
+   * Measures the duration of the command in progress. Commands that run in the pipeline each have
+   * their own `Timing` instead.
+   */
   readonly timing: Timing
   /** True if the client runs on the same machine as this member. */
   readonly local: boolean
@@ -245,7 +267,9 @@ export class Session implements Requester, ErrorCounter {
   noEvict = false
   /** Reads do not count as accesses for eviction (CLIENT NO-TOUCH). */
   noTouch = false
-  /** When writes are acknowledged (CLIENT ACK). */
+  /**
+   * Which members must have stored a write of this client before it is acknowledged (CLIENT ACK).
+   */
   ack: AckMode
   /**
    * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
@@ -253,17 +277,19 @@ export class Session implements Requester, ErrorCounter {
    */
   maxStaleMs: number
   /**
-   * ASKING was sent: this member executes the next command although it may not own the slot yet.
+   * True after ASKING: this member executes the client's next command even if it does not own the
+   * slot yet.
    */
   asking = false
   replyMode: ReplyMode = 'on'
   /**
-   * True while PUBLISH is executed. If the client gets its own message, the reply is sent first.
+   * True while PUBLISH is being executed. If the client is subscribed to the channel itself, its
+   * message is held back so that the reply to PUBLISH is sent first.
    */
   publishing = false
   /**
-   * The client gets a notification before the member closes the connection (CLIENT
-   * MAINT_NOTIFICATIONS).
+   * True if the client has asked to be notified before this member stops and closes the connection
+   * (CLIENT MAINT_NOTIFICATIONS).
    */
   hearsMoves = false
   protocol: 2 | 3 = 2
@@ -278,23 +304,33 @@ export class Session implements Requester, ErrorCounter {
   lastErrorIsOfScript = false
   commands = 0
   watches: Watch[] = []
-  /** The keys of a WATCH in progress whose versions were not requested yet. */
+  /**
+   * The keys of a WATCH command in progress whose versions still have to be requested from the
+   * cache.
+   */
   keysToWatch: Buffer[] = []
-  /** Bytes of the keys of a WATCH in progress whose versions have not arrived. */
+  /**
+   * The memory, in bytes, of the keys of a WATCH command in progress whose versions have not
+   * arrived yet.
+   */
   #expectedBytes = 0
-  /** The lengths of the watched keys, and of the names of all subscriptions. */
+  /** The total length of all watched keys, and that of the names of all subscriptions, in bytes. */
   #watchedBytes = 0
   subscribedBytes = 0
   /**
-   * Slots that this client has written to since its first WAIT; `null` before, because most clients
-   * never send WAIT.
+   * The slots that this client has written to, for WAIT. They are only recorded after the client's
+   * first WAIT, because most clients never send one. `null` while they are not recorded.
    */
   writtenSlots: Set<number> | null = null
-  /** The cluster's `cachedNowMs` at the first write that no WAIT has covered, if any. */
+  /**
+   * The cluster time, in ms, of the client's first write since its last WAIT. `null` if it has not
+   * written since then.
+   */
   unconfirmedSince: number | null = null
   /**
-   * `unconfirmedSince` at the last WAIT, if no replica confirmed the writes. The next write resets
-   * this field.
+   * If no replica confirmed the writes during the last WAIT, this is the cluster time of the first
+   * of those writes, so that another WAIT can ask about them again. The client's next write resets
+   * this field to `null`.
    */
   askedSince: number | null = null
   /** `null` unless CLIENT TRACKING is on. */
@@ -335,21 +371,28 @@ export class Session implements Requester, ErrorCounter {
     this.lastActiveMs = this.createdAtMs
   }
 
-  /** `cache` with its callbacks wrapped by `barrier`, for commands that are not on a hot path. */
+  /**
+   * The session's cache, wrapped so that an exception in a callback closes only this connection.
+   * The wrapper has a cost, so commands on hot paths do not use it.
+   */
   get guardedCache(): Cache {
     this.#guardedCache ??= this.barrier.cache(this.cache)
     return this.#guardedCache
   }
 
   /**
-   * `maxStaleMs` for the next read. A value that is read after WATCH is the basis of a write, and a
-   * tracked one is kept until it changes again, so both must be current.
+   * How stale the result of the next read may be, in ms. It is 0 after WATCH, because the client
+   * will base a write on the value. It is also 0 with CLIENT TRACKING, because the client will
+   * cache the value until the key changes again.
    */
   get readStaleMs(): number {
     return this.watches.length > 0 || this.tracking !== null ? 0 : this.maxStaleMs
   }
 
-  /** The server's clock, with its callbacks wrapped by `barrier`. */
+  /**
+   * The server's clock, wrapped so that an exception in a timer callback closes only this
+   * connection.
+   */
   get clock(): Clock {
     this.#guardedClock ??= this.barrier.clock(this.server.clock)
     return this.#guardedClock
@@ -386,8 +429,9 @@ export class Session implements Requester, ErrorCounter {
   }
 
   /**
-   * Call this after a change of the users. Returns false if the connection must be closed, because
-   * its user no longer exists or may not use one of its subscriptions.
+   * Looks up the session's user again after the ACL users have changed. Returns false if the
+   * connection must be closed, because the user no longer exists or is no longer allowed one of its
+   * subscriptions.
    */
   renewUser(): boolean {
     const { access, trace } = this.server
@@ -408,7 +452,10 @@ export class Session implements Requester, ErrorCounter {
     this.database = database
   }
 
-  /** Call this before a write starts. It records the time from which WAIT must confirm writes. */
+  /**
+   * Records the time of the client's first write since its last WAIT, so that the next WAIT knows
+   * which writes to confirm. Call this before each write starts.
+   */
   writes(cache: Pick<Cache, 'cluster'>): void {
     if (this.unconfirmedSince !== null) return
     this.unconfirmedSince = cache.cluster.cachedNowMs
@@ -416,16 +463,18 @@ export class Session implements Requester, ErrorCounter {
   }
 
   /**
-   * Sends the notification MOVING, as Redis does, if the client has asked for it and the member is
-   * stopping. The client connects again after half of the time and finishes its commands here, so
-   * that no request is in progress when the connection is closed.
+   * Sends the notification MOVING, as Redis does, if the member is stopping and the client has
+   * asked to be notified. MOVING has the seconds until the connection is closed. After half of that
+   * time, the client opens a new connection and lets its commands on the old one finish, so that
+   * the close interrupts no request.
    */
   tellOfStop(): void {
     const { closesAtMs, clock } = this.server
     if (!this.hearsMoves || closesAtMs === null) return
     const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
     this.control.send((reply) => {
-      // Send a push message even in RESP2: an array would be taken for the reply to a command.
+      // Send a push message even in RESP2: the client would mistake an array for the reply to a
+      // command.
       reply.protocol = 3
       reply.push(4)
       reply.protocol = this.protocol
@@ -436,13 +485,19 @@ export class Session implements Requester, ErrorCounter {
     })
   }
 
-  /** Sets `keysToWatch`. They count towards `heldBytes` until the next call. */
+  /**
+   * Stores the keys of a WATCH command whose versions still have to be read. Their memory is
+   * charged to the client (`heldBytes`) in the meantime.
+   */
   expectWatches(keys: Buffer[]): void {
     this.keysToWatch = keys
     this.#expectedBytes = keys.reduce((bytes, key) => bytes + NAME_BYTES + key.length, 0)
   }
 
-  /** Records the version of a key that was passed to `expectWatches`. */
+  /**
+   * Adds a key with its version to the watched keys. The key must have been announced with
+   * `expectWatches`.
+   */
   watch(watch: Watch): void {
     if (this.watches.length === 0) this.#watchedBytes = 0
     this.#expectedBytes -= NAME_BYTES + watch.key.length

@@ -12,10 +12,16 @@ import type { Clock, Timer } from '../../../lib/clock.ts'
 import { bool, nothing, struct, text, u32 } from '../../../lib/layout.ts'
 import { CallKind } from '../../../model/call-kind.ts'
 
-/** Longest wait for subscribers to reconnect. Higher: fewer missed messages, longer pauses. */
+/**
+ * How long publishing is held back at most while the subscribers of a stopping member reconnect. A
+ * higher value loses fewer messages, but pauses publishers for longer.
+ */
 export const HOLD_MS = 500
 const POLL_MS = 10
-/** Above this size, the queued messages are sent although subscribers are still missing. */
+/**
+ * If the messages that are held back exceed this many bytes, they are sent even though some
+ * subscribers have not reconnected yet.
+ */
 export const MAX_QUEUED_BYTES = 4 * 1024 * 1024
 /** Estimated memory of the objects that a queued message keeps alive. */
 const MESSAGE_OVERHEAD_BYTES = 1024
@@ -60,7 +66,10 @@ export class SubscriberHandover {
     return this.#holds.size > 0
   }
 
-  /** Calls `send` for a message of this size: now, or in order when the subscribers are back. */
+  /**
+   * Calls `send` to publish a message of `bytes` bytes. While the subscribers of a stopping member
+   * reconnect, the call is queued, and it runs in order afterwards.
+   */
   whenSubscribed(bytes: number, send: () => void): void {
     if (!this.isHolding) {
       send()
@@ -68,7 +77,8 @@ export class SubscriberHandover {
     }
     this.#queue.push(send)
     this.#queuedBytes += bytes + MESSAGE_OVERHEAD_BYTES
-    // Send later: the caller may be a script, whose commands share one reply buffer.
+    // If the queue is too large, flush it, but not synchronously. The caller may be a script, and
+    // the queued commands would overwrite the reply buffer that all scripts share.
     if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.sendQueue())
   }
 
@@ -79,8 +89,9 @@ export class SubscriberHandover {
   }
 
   /**
-   * Hands over the subscribers of this member. Calls `disconnect`, which ends their subscriptions,
-   * and then `done`. Each is called once, within `HOLD_MS`.
+   * Moves the subscribers of this stopping member to other members: holds back publishing in the
+   * cluster, calls `disconnect` to close their connections, and calls `done` when they have
+   * subscribed elsewhere. Each callback is called once, within `HOLD_MS`.
    */
   run(disconnect: () => void, done: () => void): void {
     const cluster = this.#cluster
@@ -103,7 +114,8 @@ export class SubscriberHandover {
     const awaitCount = (wanted: number): void =>
       count((elsewhere) => (elsewhere >= wanted ? finish() : this.#clock.after(POLL_MS, () => awaitCount(wanted))))
     const deadline = this.#clock.after(HOLD_MS, finish)
-    // Count before disconnecting. Messages in flight arrive during this round trip.
+    // Count the subscriptions in the cluster before disconnecting, to know later when all are back.
+    // The round trip also lets messages that are already in flight reach the subscribers.
     tell(true, () =>
       count((elsewhere) => {
         const total = elsewhere + this.#subscribers.count()

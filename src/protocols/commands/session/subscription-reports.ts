@@ -15,7 +15,10 @@ import { CallKind } from '../../../model/call-kind.ts'
 import { CacheError, type Done, mapDone } from '../../../model/errors.ts'
 import type { ChannelKind, PubSub } from './pubsub.ts'
 
-/** Limit for the names that one member reports. */
+/**
+ * The limit for the total bytes of channel or pattern names that one member returns for a PUBSUB
+ * command.
+ */
 const MAX_REPORT_BYTES = 16 * 1024 * 1024
 
 export interface NameQuery {
@@ -36,8 +39,8 @@ const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
   response: list(u32, u32),
 }
 /**
- * The call that asks a member for its subscribed channels or patterns, each encoded as a block. The
- * response is `null` if they exceed `MAX_REPORT_BYTES`.
+ * The call that asks a member for its subscribed channels or patterns, each prefixed with its
+ * length. The response is `null` if they exceed `MAX_REPORT_BYTES`.
  */
 const NAMES: MemberCall<NameQuery, Buffer | null> = {
   kind: CallKind.SubscribedNames,
@@ -75,8 +78,9 @@ export class SubscriptionReports {
   }
 
   /**
-   * Lists the subscribed channels or patterns of this member and of `members`, as latin1, each
-   * once. A skipped name yields `null`, so that the caller can check its time slice.
+   * Lists the subscribed channels or patterns of this member and of `members`, as latin1 strings
+   * without duplicates. The iterator yields `null` for each name that it skips, so that the caller
+   * can still pause a long listing.
    */
   names(query: NameQuery, members: readonly string[], done: Done<Iterable<string | null>>): void {
     this.#cluster.ask(members, NAMES, query, (error, reports) => {

@@ -24,7 +24,7 @@ export interface TrackingOptions {
   readonly noLoop: boolean
 }
 
-/** What tracking uses of a `Session`. */
+/** The parts of a `Session` that CLIENT TRACKING needs. */
 export interface TrackedSession {
   readonly id: number
   readonly user: User | null
@@ -44,7 +44,7 @@ export interface TrackedRead {
   readonly changed: Set<string>
 }
 
-/** Remembers who has read a key. */
+/** The table that records which clients have read which keys. */
 interface KeyTable {
   remember(key: string, client: TrackedClient): void
 }
@@ -61,15 +61,24 @@ export class TrackedClient {
   readonly session: TrackedSession
   options: TrackingOptions
   readonly prefixes = new Set<string>()
-  /** True after CLIENT CACHING: OPTIN or OPTOUT is reversed for the next command or transaction. */
+  /**
+   * True after CLIENT CACHING, which reverses the default for the next command or transaction: with
+   * OPTIN its keys are tracked, and with OPTOUT they are not.
+   */
   caching = false
-  /** True if the REDIRECT target has disconnected, or has another user now. */
+  /** True if the REDIRECT target has disconnected, or is now logged in as a different user. */
   isRedirectBroken = false
-  /** Set if the client that gets the messages is at another member. */
+  /**
+   * The link that carries the invalidations to the REDIRECT target, if that target is connected to
+   * another member.
+   */
   link: ReceiverLink | null = null
   readonly #table: KeyTable
   readonly #reads = new Set<TrackedRead>()
-  /** The read of the command that began last. `null` if that command is not tracked. */
+  /**
+   * The record of the keys that the client's latest command reads. `null` if that command is not
+   * tracked.
+   */
   #current: TrackedRead | null = null
 
   constructor(session: TrackedSession, options: TrackingOptions, table: KeyTable) {
@@ -84,7 +93,10 @@ export class TrackedClient {
     return optIn ? this.caching : !(optOut && this.caching)
   }
 
-  /** With NOLOOP, identifies the client in the reports of its own changes. Otherwise empty. */
+  /**
+   * A tag that is attached to this client's writes, so that NOLOOP can recognize them and skip
+   * their invalidations. Empty without NOLOOP.
+   */
   get origin(): string {
     return this.options.noLoop ? `${this.session.cache.topology.self} ${this.session.id}` : ''
   }
@@ -103,13 +115,17 @@ export class TrackedClient {
     if (!this.options.broadcast) this.#table.remember(key, this)
   }
 
-  /** Call this after the reply was written. Repeats the invalidations that overtook the reply. */
+  /**
+   * Call this after the reply of a tracked read was written. If a key changed during the read, its
+   * invalidation is sent again, because the client may have received the first one before the old
+   * value.
+   */
   end(read: TrackedRead): void {
     this.#reads.delete(read)
     if (read.changed.size > 0) this.#send([...read.changed])
   }
 
-  /** Tells the client that these keys have changed, or any key (`null`). */
+  /** Tells the client that the given keys have changed. `null` tells it to drop its whole cache. */
   invalidate(keys: readonly string[] | null): void {
     for (const read of this.#reads) for (const key of keys ?? read.keys) if (read.keys.has(key)) read.changed.add(key)
     this.#send(keys)
@@ -122,14 +138,17 @@ export class TrackedClient {
   }
 
   /**
-   * Call this when the connection closes. The REDIRECT target is told to drop all values, because
-   * nobody will report their changes.
+   * Call this when the tracked connection closes. Its REDIRECT target is told to drop all cached
+   * values, because changes of the keys that this connection has read are no longer reported.
    */
   close(): void {
     if (this.options.redirect !== 0) this.#send(null)
   }
 
-  /** Marks the redirection as broken: the target's member could not deliver, or is unreachable. */
+  /**
+   * Marks the REDIRECT as broken. Called when the member of the target connection is unreachable or
+   * could not deliver an invalidation.
+   */
   loseReceiver(): void {
     if (!this.isRedirectBroken) this.#reportBroken()
   }
@@ -152,7 +171,8 @@ export class TrackedClient {
 }
 
 /**
- * Returns the name of the session's user. REDIRECT requires both connections to have the same one.
+ * Returns the name of the session's user. A tracked client and its REDIRECT target must be logged
+ * in as the same user.
  */
 export function userOf({ user }: TrackedSession): string {
   return user?.name ?? ''

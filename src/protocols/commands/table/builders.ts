@@ -32,12 +32,21 @@ export const SUBCOMMAND_KEY: KeyRange = [2, 2, 1]
 /** The number of keys is an argument (`movablekeys`). */
 export const COUNTED_KEYS: KeyRange = [0, 0, 0]
 
-/** The key spec of a command that returns something that depends on the value. */
+/**
+ * Declares that a command needs read permission for its keys, because its reply depends on their
+ * values.
+ */
 export const reads = (keys: KeyRange): KeySpec => [...keys, READS, READS]
 export const writes = (keys: KeyRange): KeySpec => [...keys, WRITES, WRITES]
-/** The key spec of a command that writes, and returns something that depends on the old value. */
+/**
+ * Declares that a command needs read and write permission for its keys, because it writes them and
+ * its reply depends on the old values.
+ */
 export const updates = (keys: KeyRange): KeySpec => [...keys, READS | WRITES, READS | WRITES]
-/** The key spec of a command that returns only facts about the key, such as its existence. */
+/**
+ * Declares that a command needs neither read nor write permission for its keys, because it returns
+ * only metadata, such as whether a key exists.
+ */
 export const probes = (keys: KeyRange): KeySpec => [...keys, 0, 0]
 /** The key spec of SET, which writes the key, and also reads it with an option such as GET. */
 export const sets = (keys: KeyRange): KeySpec => [...keys, WRITES | READS_BY_OPTION, WRITES | READS_BY_OPTION]
@@ -78,7 +87,7 @@ export function directRows(
   }
 }
 
-/** Starts an operation on the key in argument `i`. */
+/** Resets `operation` to the operation `code` on the key in argument `i`, and returns it. */
 export function on(operation: Operation, code: Op, args: Arguments, i: number): Operation {
   return operation.reset(code).setKey(args.buffer, args.start(i), args.end(i))
 }
@@ -107,8 +116,9 @@ export function replyWritten(reply: ReplyWriter, { written }: Outcome): void {
 }
 
 /**
- * Replies with the result that `start` passes to its callback, during the call or later. Commands
- * use no promises, because a script with keys needs the reply before the command returns.
+ * Calls `start`, and writes the reply with `write` when `start` passes a result to its callback,
+ * synchronously or later. Commands use callbacks instead of promises, because an atomic script
+ * needs the reply synchronously.
  */
 export function replyWhen<T = void>(
   call: Call,

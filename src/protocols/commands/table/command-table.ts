@@ -21,7 +21,10 @@ export class ResolvedCommand {
   readonly name: string
   readonly id: number
   readonly action: Action
-  /** The arity of the row. For a subcommand, it counts the name of the container too. */
+  /**
+   * The number of arguments, or the negated minimum if it varies. The count includes the command's
+   * name, and for a subcommand both names, such as CLIENT and KILL.
+   */
   readonly arity: number
   readonly writes: boolean
   /**
@@ -36,8 +39,9 @@ export class ResolvedCommand {
   /** True if a `CommandBatch` can contain the command. */
   readonly isBatched: boolean
   /**
-   * True for a single operation that cannot copy a collection. A connection may execute several of
-   * these before it checks its time slice.
+   * True if the command is a single operation that never copies a collection, and so takes little
+   * time. A connection may execute several such commands before it checks whether to yield to the
+   * event loop.
    */
   readonly isCheap: boolean
   /** True if the command is in the ACL category `dangerous`. */
@@ -113,8 +117,8 @@ export class CommandTable {
   }
 
   /**
-   * Whether the user may execute all single-operation commands on all keys, which then need no
-   * check.
+   * Whether the user may execute every single-operation command on every key. The permission check
+   * can then be skipped for these commands.
    */
   isOpenTo(user: User): boolean {
     let open = this.#open.get(user)
@@ -164,7 +168,10 @@ const SHOWN_BYTES = 128
 
 /** The error for an unknown command. Its text is latin1, because it quotes bytes of the client. */
 export class UnknownCommandError extends ReplyError {
-  /** What is unknown, such as `command 'nosuch'`. It has no arguments, which may be user data. */
+  /**
+   * The unknown command or subcommand, such as `command 'nosuch'`. The text leaves out the
+   * arguments, because they may be user data.
+   */
   readonly subject: string
 
   constructor(subject: string, details: string = '') {
@@ -176,7 +183,8 @@ export class UnknownCommandError extends ReplyError {
 function unknownCommand(args: Arguments): UnknownCommandError {
   const name = untilZero(args, 0, SHOWN_BYTES)
   const reason = whyUnsupported(name.toLowerCase())
-  // Keep the first words of Redis's error, by which libraries recognise a missing command.
+  // Begin the error like that of Redis, because client libraries recognize an unsupported command
+  // by these words.
   if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`)
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {
@@ -193,7 +201,10 @@ function unknownSubcommand(args: Arguments, container: string): UnknownCommandEr
   return new UnknownCommandError(`subcommand '${name}'`, `. Try ${container} HELP.`)
 }
 
-/** Redis quotes arguments as C strings, which end at the first zero byte. */
+/**
+ * Returns argument `i` for an error message, cut at `limit` bytes or at its first zero byte. Redis
+ * cuts it there too, because it formats arguments as C strings.
+ */
 function untilZero(args: Arguments, i: number, limit: number): string {
   const text = args.buffer.toString('latin1', args.start(i), Math.min(args.end(i), args.start(i) + limit))
   const zero = text.indexOf('\0')

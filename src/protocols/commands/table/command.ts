@@ -54,18 +54,19 @@ export type CommandFlag =
 export const READS_BY_OPTION = 4
 
 /**
- * Positions of the keys. The name of the command, or of its container, is at 0. All 0 for no keys.
- * A negative last position counts from the end. `access` combines `READS`, `WRITES` and
- * `READS_BY_OPTION`; `lastAccess` is the same for the last key.
+ * Which arguments of a command are keys, and how they are used. Position 0 is the command's name,
+ * and a negative `last` counts from the end. All values are 0 if the command has no keys. `access`
+ * combines the flags `READS`, `WRITES` and `READS_BY_OPTION`, and `lastAccess` replaces it for the
+ * last key.
  */
 export type KeySpec = readonly [first: number, last: number, step: number, access: number, lastAccess: number]
 
 export interface CommandRow {
-  /** In upper case. For a subcommand, without the name of its container. */
+  /** The name of the command in upper case. For a subcommand such as CLIENT KILL, only `KILL`. */
   readonly name: string
   /**
-   * Number of arguments, including the names of the command and its container. Negative: the
-   * minimum number.
+   * The number of arguments, including the command's name, and for a subcommand both names. A
+   * negative arity -N means at least N arguments.
    */
   readonly arity: number
   readonly flags: readonly CommandFlag[]
@@ -77,8 +78,8 @@ export interface CommandRow {
    */
   readonly keyCountAt?: number
   /**
-   * The first key is a destination, which is written and not read. With `keyCountAt`, the
-   * destination is argument 1.
+   * True if the first key is a destination, which the command writes but does not read. If
+   * `keyCountAt` is set, the destination is argument 1, before `numkeys`.
    */
   readonly writesFirst?: true
   /**
@@ -88,9 +89,15 @@ export interface CommandRow {
   readonly sorts?: true
   /** For XREAD and XREADGROUP: the keys are the first half of the arguments after STREAMS. */
   readonly readsStreams?: true
-  /** Which arguments are channels: the first one, all, or all as patterns. */
+  /**
+   * Which arguments are Pub/Sub channels: `first` for only the first one, `all` for all of them,
+   * and `patterns` if all of them are channel patterns.
+   */
   readonly channels?: 'first' | 'all' | 'patterns'
-  /** For COMMAND: the positions of shard channels. Cluster clients choose a member by them. */
+  /**
+   * The positions of the arguments that are shard channels. COMMAND reports them like keys, so that
+   * cluster clients route the command by them.
+   */
   readonly routedBy?: readonly [first: number, last: number, step: number]
   readonly group: CommandGroup
   /** ACL categories in addition to those that follow from the flags and the group. */
@@ -117,15 +124,21 @@ export interface OneOperation {
   readonly kind: 'one'
   /** Fills in the operation. Its bytes may be views of the arguments. Throws `ReplyError`. */
   readonly prepare: (args: Arguments, operation: Operation) => void
-  /** Set if `writeReply` uses `nowMs`, which is 0 otherwise. */
+  /** Set this if `writeReply` needs the current time. Otherwise its parameter `nowMs` is 0. */
   readonly needsTime?: true
-  /** Whether `writeReply` reads the arguments. If this is missing, `writeReply` may get none. */
+  /**
+   * Returns whether `writeReply` needs the command's arguments. If this function is missing, the
+   * arguments are not kept, and `writeReply` may receive empty ones.
+   */
   readonly needsArguments?: (args: Arguments) => boolean
   /** Writes exactly one reply. `nowMs` is the cluster time in ms since 1970. */
   readonly writeReply: (reply: ReplyWriter, outcome: Outcome, args: Arguments, nowMs: number) => void
 }
 
-/** A copy of an outcome, valid after the callback. */
+/**
+ * A copy of an operation's outcome. Unlike the original, it stays valid after the operation's
+ * callback has returned.
+ */
 export interface SavedOutcome extends Outcome {
   readonly entry: Entry | null
 }
@@ -139,11 +152,14 @@ export type PlainAccess = 'get' | 'set'
 export interface ManyOperations {
   readonly kind: 'many'
   /**
-   * True: the operations are one transaction. False: reads are executed independently, and with
-   * several members the writes are one unit for each slot.
+   * If true, all operations run as one transaction. If false, reads are executed independently of
+   * each other, and in a cluster of several members, writes are atomic only within each slot.
    */
   readonly atomic: boolean
-  /** If set, keys may be executed in batches instead. See `key-batch.ts`. */
+  /**
+   * Set for MGET and MSET, whose keys can take a fast path without an `Operation` for each key. See
+   * `key-batch.ts`.
+   */
   readonly plain?: PlainAccess
   /**
    * Returns the operations, whose bytes may be views of the arguments. Throws `ReplyError`. A
@@ -152,8 +168,8 @@ export interface ManyOperations {
    */
   readonly prepare: (args: Arguments, limits: Limits) => Operation[]
   /**
-   * `outcomes[i]` is `null` if operation `i` was not executed. Keys that were executed in batches
-   * have no outcomes. Their encoded values are in `batched`.
+   * Writes the reply. `outcomes[i]` is `null` if operation `i` was not executed. Keys that took the
+   * fast path of `key-batch.ts` have no outcomes; their values are in `batched`, already encoded.
    */
   readonly writeReply: (
     reply: ReplyWriter,
@@ -169,7 +185,8 @@ export interface AtomicCommand {
   /**
    * Executes operations on the keys of the command without interruption, and writes one reply. The
    * cache may call this function again if the writes were not stored. `execute` throws a
-   * `CacheError` if an operation fails. Its outcome is valid until the next one.
+   * `CacheError` if an operation fails. The outcome that `execute` returns is valid until its next
+   * call.
    */
   readonly run: (
     args: Arguments,
@@ -184,8 +201,8 @@ export interface AtomicCommand {
    */
   readonly timeoutMs?: (args: Arguments) => number | undefined
   /**
-   * For a command that blocks: replaces arguments that refer to the present, such as `$` of XREAD,
-   * so that all attempts mean the same.
+   * Replaces the arguments of a blocking command that mean "from now on", such as `$` of XREAD, by
+   * concrete values, so that every attempt starts from the same position.
    */
   readonly pin?: (args: Arguments, session: Session, done: Done<Arguments>) => void
   /** Returns the consumer group in which a blocked XREADGROUP waits. See `WaitingRequest.group`. */
@@ -193,9 +210,10 @@ export interface AtomicCommand {
 }
 
 /**
- * Executes one member's share of a command that covers all members, such as CLIENT KILL
- * (`execute/member-commands.ts`). `self` is the calling client, or `null` at other members. Throws
- * `ReplyError` only before it has any effect.
+ * Executes a command that covers all members, such as CLIENT KILL, for the clients of one member
+ * (`execute/member-commands.ts`). `self` is the client that sent the command, or `null` if that
+ * client is connected to another member. The function may throw `ReplyError` only before it has
+ * changed anything.
  */
 export type MemberPart = (args: Arguments, server: RespServerState, self: Session | null) => string
 
@@ -207,8 +225,8 @@ export interface SessionCommand {
   /** For SELECT: returns the database of the following commands. Throws `ReplyError`. */
   readonly database?: (args: Arguments, session: Session) => number
   /**
-   * For commands such as KEYS in atomic scripts: replies at once, from the keys in `Cache.local`.
-   * Throws `ReplyError`.
+   * A synchronous version of a command such as KEYS, for atomic scripts. It reads only the keys
+   * that this member stores (`Cache.local`). Throws `ReplyError`.
    */
   readonly runLocally?: (call: Omit<Call, 'later'>) => void
   /** For EVAL and its variants: parses the arguments into a script call. Throws `ReplyError`. */
@@ -229,7 +247,10 @@ export interface Call {
   readonly cache: Cache
   /** Writer for replies that are complete before `run` returns. */
   readonly reply: ReplyWriter
-  /** True if the caller is an atomic script, which gets an error in place of a deferred reply. */
+  /**
+   * True if the caller is an atomic script, which cannot wait. If the command defers its reply, the
+   * script gets an error instead.
+   */
   readonly mustNotWait?: boolean
   /** True if a script has called the command. */
   readonly isOfScript?: boolean

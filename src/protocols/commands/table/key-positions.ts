@@ -6,8 +6,8 @@ import { type CommandRow, READS_BY_OPTION } from './command.ts'
 type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
 
 /**
- * The last position at which STREAMS is searched, which keeps the search short. The options of
- * XREADGROUP need 8 words.
+ * The keyword STREAMS of XREAD or XREADGROUP is only searched up to this argument position, to keep
+ * the search short. That is ample: the options of XREADGROUP take 8 arguments.
  */
 const MAX_STREAMS_AT = 17
 

@@ -32,7 +32,9 @@ export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot
 
 /** Memory that an operation in progress and its outcome use in addition to their bytes. */
 export const OPERATION_OVERHEAD_BYTES = 400
-/** Upper bound for the length line and line ends of a value. */
+/**
+ * An upper bound for the bytes that RESP adds around a value: the length line and the line ends.
+ */
 const FRAME_BYTES = 32
 
 /** Estimates the memory of a saved outcome in bytes. It is at least the size of its reply. */
@@ -40,7 +42,7 @@ export function outcomeBytes(outcome: Outcome): number {
   return entryBytes(outcome.entry)
 }
 
-/** `outcomeBytes` of an outcome with this entry. */
+/** Estimates the memory, in bytes, of a saved outcome that holds `entry`. */
 export function entryBytes(entry: Entry | null): number {
   return FRAME_BYTES + (entry === null ? 0 : entry.bytes)
 }
@@ -50,12 +52,15 @@ export function replyTooLarge(limitBytes: number): string {
   return `ERR the reply would be over outputBufferLimitBytes (${limitBytes})`
 }
 
-/** The error for a command of a transaction whose earlier replies have used up the size limit. */
+/**
+ * The error for a command in a transaction if the replies of the earlier commands have already
+ * reached the size limit for all replies.
+ */
 export const NO_ROOM_FOR_REPLY: string = failureText('RESPONSE_TOO_LARGE', Op.Get)
 
 /**
  * Returns the error reply for an operation that the cache refused, with the text of Redis where
- * Redis has one. `partly`: other operations of the same command have written.
+ * Redis has one. `partly` is true if other keys of the same command were written.
  */
 export function errorText(error: CacheError, operation: Op, partly: boolean = false): string {
   if (error.code === 'CROSS_SLOT') return CROSS_SLOT

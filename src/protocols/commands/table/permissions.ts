@@ -27,7 +27,8 @@ const BY_GROUP: Partial<Readonly<Record<CommandGroup, Category>>> = {
 export function categoriesOf({ action, flags, group, categories = [] }: CommandRow): readonly Category[] {
   const found = new Set<Category>(categories)
   const own = BY_GROUP[group]
-  // SORT is a generic command, but belongs to the categories of the types that it sorts.
+  // Add the ACL category of the command's group. SORT is an exception: it is in the generic group,
+  // but has only the categories of the types that it sorts, such as `list`.
   if (own !== undefined && action.kind !== 'container' && !found.has('list')) found.add(own)
   if (flags.includes('write')) found.add('write')
   // EVAL_RO is not in the category `read`: the commands of its script are checked one by one.

@@ -12,8 +12,9 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
 const INFINITE = /^([+-]?)inf(?:inity)?$/i
 
 /**
- * Returns `null` if the bytes are no decimal number, or one beyond the range of doubles. As in
- * Redis, `inf` is a number and `nan` is not. Hexadecimal floats are not supported.
+ * Parses a double. Returns `null` if the bytes are not a decimal number, or if the number is too
+ * large for a double. As in Redis, `inf` is a number and `nan` is not. Hexadecimal floats are not
+ * supported.
  */
 export function parseDouble(buffer: Buffer, start: number, end: number): number | null {
   const short = shortDecimal(buffer, start, end)
@@ -27,7 +28,8 @@ export function parseDouble(buffer: Buffer, start: number, end: number): number 
 
 /**
  * Parses a number such as `-12.5` without creating a string. Returns NaN for other forms. The
- * digits and the power of ten are both exact, so the quotient is rounded correctly (Clinger, 1990).
+ * result is the digits divided by a power of ten. Both are exact doubles, so the quotient is
+ * rounded correctly (Clinger, 1990).
  */
 function shortDecimal(buffer: Buffer, start: number, end: number): number {
   const first = buffer[start] === MINUS ? start + 1 : start

@@ -1,8 +1,9 @@
 /**
  * Expiry arguments of SET, GETEX and EXPIRE: a TTL or a Unix time, in seconds or milliseconds.
  *
- * Redis stores expiry times with 63 bits, this cache with 47 (until the year 6429). A later time
- * becomes the latest one. Times over 63 bits get the error of Redis.
+ * Redis stores expiry times with 63 bits, this cache with 47 (until the year 6429). A time beyond
+ * 47 bits is clamped to that maximum. A time beyond 63 bits is refused with the same error as in
+ * Redis.
  */
 import { ExpiryMode, type Operation } from '../../../../cache/operation.ts'
 import type { Arguments } from '../../arguments.ts'
@@ -33,12 +34,18 @@ export function expiryFormat(args: Arguments, i: number): ExpiryFormat | null {
 
 /** The latest expiry time that the cache stores, in ms since 1970. */
 const MAX_EXPIRY_MS = 2 ** 47
-/** The longest TTL. Added to any time before the year 2109, it stays below `MAX_EXPIRY_MS`. */
+/**
+ * The longest TTL, in ms. It is chosen so that the current time plus the TTL stays below
+ * `MAX_EXPIRY_MS` until the year 2109.
+ */
 const MAX_LIFE_MS = MAX_EXPIRY_MS - 2 ** 42
-/** The limits of Redis for an expiry time. */
+/** The largest expiry time and the largest TTL that Redis accepts, in ms. */
 const MAX_REDIS_MS = 2n ** 63n - 1n
 const MAX_REDIS_LIFE_MS = MAX_REDIS_MS - 2n ** 42n
-/** Smaller values overflow 64 bits when they are converted to milliseconds. */
+/**
+ * The most negative number of seconds that still fits into 64 bits when it is converted to
+ * milliseconds.
+ */
 const MIN_SECONDS = -(2n ** 63n) / 1000n
 
 /**

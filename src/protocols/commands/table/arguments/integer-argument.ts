@@ -16,7 +16,7 @@ const LONGEST = 20
 export const MAX_INTEGER: bigint = 2n ** 63n - 1n
 export const MIN_INTEGER: bigint = -(2n ** 63n)
 
-/** Returns `null` if the bytes are no 64-bit integer. */
+/** Parses a 64-bit integer from the bytes. Returns `null` if they are not one. */
 export function parseInteger(buffer: Buffer, start: number, end: number): number | bigint | null {
   const first = buffer[start] === MINUS ? start + 1 : start
   if (end <= first || end - start > LONGEST) return null
@@ -31,7 +31,7 @@ export function parseInteger(buffer: Buffer, start: number, end: number): number
   return exactInteger(buffer.toString('latin1', start, end))
 }
 
-/** Throws `ReplyError` if the argument is no 64-bit integer. */
+/** Parses argument `i` as a 64-bit integer. Throws `ReplyError` if it is not one. */
 export function integerArgument(args: Arguments, i: number): number | bigint {
   const value = parseInteger(args.buffer, args.start(i), args.end(i))
   if (value === null) throw new ReplyError(NOT_AN_INTEGER)

@@ -1,14 +1,14 @@
 /**
- * Arguments that are patterns or names of channels. The limit for keys applies to them, which
- * bounds the cost of a comparison.
+ * Arguments that are patterns or names of channels. Their length is limited like that of keys,
+ * which bounds the cost of matching them.
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 
 /**
- * Returns a view of the pattern in argument `i`. The limit is twice that of a key, so that each
- * character can be escaped.
+ * Returns a view of the glob pattern in argument `i`. A pattern may be twice as long as a key, so
+ * that every character of a key can be escaped.
  */
 export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
   if (args.length(i) > 2 * maxKeyBytes)

@@ -25,9 +25,9 @@ export function cursorArgument(args: Arguments, at: number): number {
 }
 
 /**
- * Parses the cursor in argument `at` and the options after it. `another` handles any other option
- * in argument `i`, and returns the number of its arguments, or 0 for a syntax error. As in Redis,
- * the cursor is checked first.
+ * Parses the cursor in argument `at` and the options after it. MATCH and COUNT are parsed here. For
+ * any other option, the callback `another` gets its index, and returns how many arguments it has
+ * consumed, or 0 for a syntax error. As in Redis, the cursor is checked first.
  */
 export function scanOptions(
   args: Arguments,

@@ -18,7 +18,10 @@ import { integerArgument } from './integer-argument.ts'
 import { tagArguments } from './tag-arguments.ts'
 
 const OPTIONS_AT = 3
-/** Limit for the text of a version. It contains the name of a member, of at most 253 characters. */
+/**
+ * The maximum length of a version argument. A version contains the name of a member, which has at
+ * most 253 characters.
+ */
 const MAX_VERSION_BYTES = 300
 const INVALID_VERSION = 'ERR the version must come from GETENTRY'
 
@@ -93,8 +96,8 @@ export function hasSetOptions({ count }: Arguments): boolean {
 }
 
 /**
- * Replies with the old value after GET, otherwise with OK, or null if the condition was not met. An
- * expiry in the past also counts as success.
+ * Writes the reply of SET. With the option GET, it is the old value. Otherwise it is OK, or null if
+ * a condition such as NX was not met. An expiry time in the past also gives OK.
  */
 export function replySet(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   let refused = false

@@ -28,10 +28,16 @@ const KEY_AT = 1
 export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
 const NO_ITEMS: readonly Buffer[] = []
 const strings = new StringReader()
-/** All commands share this writer, because they are encoded one after the other. */
+/**
+ * The encoder for commands on collections. One shared instance is enough, because each command is
+ * encoded completely before the next one begins.
+ */
 export const commandWriter: CommandWriter = new CommandWriter()
 
-/** Prepares the command `code` on the key in argument `i`. */
+/**
+ * Sets up `operation` to run the collection command `code` on the key in argument `i`, with `list`
+ * as the command's arguments.
+ */
 export function prepareStrings(
   args: Arguments,
   operation: Operation,
@@ -42,7 +48,10 @@ export function prepareStrings(
   return prepareList(args, operation, i, code, list)
 }
 
-/** Like `prepareStrings`. The arguments from `restAt` on follow the list. */
+/**
+ * Sets up `operation` to run the collection command `code` on the key in argument `i`. The
+ * command's arguments are `list`, followed by the client's arguments from index `restAt` on.
+ */
 export function prepareList(
   args: Arguments,
   operation: Operation,
@@ -90,8 +99,8 @@ export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: re
 
 /**
  * Replaces the key in argument `i` by the collection that the command `code` creates, as a part of
- * an atomic command. Without items, deletes the key. Returns the number of items. `event` is a
- * number of `model/key-event.ts`.
+ * an atomic command. If the collection is empty, the key is deleted. Returns the number of items.
+ * `event` is the keyspace event to report for the write.
  */
 export function storeCollection(
   execute: Execute,
@@ -148,19 +157,19 @@ export function replyCount(reply: ReplyWriter, { count }: Outcome): void {
   reply.integer(count)
 }
 
-/** Replies with the next string, which can be null. */
+/** Replies with the next result of a collection command, as a bulk string or null. */
 export function replyNext(reply: ReplyWriter, results: StringReader): void {
   const { isNull, start, end } = results.next()
   if (isNull) reply.nil()
   else reply.bulk(results.buffer, start, end)
 }
 
-/** Replies with the only string, which can be null. */
+/** Replies with the single result of a collection command, as a bulk string or null. */
 export function replyString(reply: ReplyWriter, outcome: Outcome): void {
   replyNext(reply, resultsOf(outcome))
 }
 
-/** Replies 1 if the only string is not null, else 0. */
+/** Replies 1 if the single result of a collection command is not null, otherwise 0. */
 export function replyExists(reply: ReplyWriter, outcome: Outcome): void {
   reply.integer(resultsOf(outcome).next().isNull ? 0 : 1)
 }

@@ -1,8 +1,8 @@
 /**
  * Command writer: encodes commands for `src/collections`, one after the other, in blocks of memory.
  *
- * Operations refer to these bytes, and some wait. So the bytes are never overwritten, and the next
- * block begins when the present one is full.
+ * An operation refers to its encoded bytes, and may be executed much later. So a block is never
+ * reused: when it is full, a new one is allocated.
  */
 import type { Operation } from '../../../../cache/operation.ts'
 import { type CommandCode, putString, stringBytes } from '../../../../collections/index.ts'
@@ -67,6 +67,8 @@ export class CommandWriter {
   }
 }
 
-/** The most bytes that `smallInteger` appends. `SCORE_BYTES` is the same for `double`. */
+/**
+ * The maximum number of bytes that `smallInteger` appends, and the number that `double` appends.
+ */
 export const SMALL_INTEGER_BYTES: number = stringBytes(2)
 export const SCORE_BYTES: number = stringBytes(DOUBLE_BYTES)

@@ -15,7 +15,10 @@ function isLeft(args: Arguments, i: number): boolean {
   throw new ReplyError(SYNTAX_ERROR)
 }
 
-/** Moves an element from the list in argument 1 to the one in argument 2, perhaps the same. */
+/**
+ * Moves an element from the list in argument 1 to the list in argument 2. Both may be the same
+ * list.
+ */
 function move(args: Arguments, execute: Execute, reply: ReplyWriter, fromLeft: boolean, toLeft: boolean): void {
   const end = fromLeft ? 0 : -1
   const found = runCommand(execute, args, 1, ListCommand.Range, end, end)

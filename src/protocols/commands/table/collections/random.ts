@@ -13,7 +13,8 @@ import { prepareStrings, replyString, resultsOf } from './actions.ts'
 
 const COUNT_AT = 2
 /**
- * Limit for a negative count. It allows repetitions, so the collection does not bound the reply.
+ * The limit for the absolute value of a negative count. A negative count allows repeated items, so
+ * the size of the collection does not limit the size of the reply.
  */
 const MAX_REPETITIONS = 1_000_000
 
@@ -27,8 +28,9 @@ function countOf(args: Arguments): number {
 }
 
 /**
- * Returns the action for a command like `SetCommand.Random`. `replyMany` writes the reply if there
- * is a count. `replyPairs` writes it if the option `pairs` (WITHVALUES or WITHSCORES) follows.
+ * Returns the action of a command that picks random items, such as SRANDMEMBER. `replyMany` writes
+ * the reply if the client gave a count. `replyPairs` writes it if the client also gave the option
+ * named by `pairs` (WITHVALUES or WITHSCORES).
  */
 export function randomAction(
   code: CommandCode,

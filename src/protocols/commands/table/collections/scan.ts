@@ -12,10 +12,13 @@ import { prepareStrings, resultsOf, writeStrings } from './actions.ts'
 
 /** A higher COUNT is reduced to this value, because a page is read without interruption. */
 const MAX_COUNT = 1000
-/** Longer patterns would match nothing: see `lib/glob.ts`. */
+/**
+ * The maximum length of a MATCH pattern. The glob matcher (`lib/glob.ts`) would match nothing with
+ * a longer one.
+ */
 const MAX_PATTERN_BYTES = 64 * 1024
 
-/** Returns the action for a command like `HashCommand.Scan`. `write` writes the items of a page. */
+/** Returns the action of HSCAN, SSCAN or ZSCAN. `write` writes the items of a page. */
 export function scanAction(
   code: CommandCode,
   write: (reply: ReplyWriter, results: StringReader) => void = writeStrings,

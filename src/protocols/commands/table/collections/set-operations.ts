@@ -59,7 +59,8 @@ const move: AtomicCommand['run'] = (args, execute, reply) => {
   const element = args.bytes(3)
   const lengthOf = (i: number): number => execute(prepareStrings(args, new Operation(), i, SetCommand.Length)).count
   const isInSource = !runCommand(execute, args, 1, SetCommand.Has, element).next().isNull
-  // Check the type of the destination. As in Redis, it may have any type if there is no source.
+  // Throw WRONGTYPE if the destination is not a set. As in Redis, this is only checked if the
+  // source set exists.
   if (lengthOf(1) > 0) lengthOf(2)
   if (isInSource && !args.bytes(1).equals(args.bytes(2))) {
     // Add before removing, so that a failed add loses no element.

@@ -28,8 +28,9 @@ export function popOptions(args: Arguments, countAt: number, words: readonly [st
 }
 
 /**
- * Pops from the first key in arguments `[from, end)` that has items. The reply is an array of
- * `parts` elements: the key, and what `write` adds. It is null if no key has items.
+ * Pops from the first non-empty key among the arguments `[from, end)`. The reply is an array of
+ * `parts` elements: the name of that key, followed by what `write` adds. If all keys are empty, the
+ * reply is null.
  */
 export function popFirst(
   args: Arguments,
@@ -50,7 +51,10 @@ export function popFirst(
   reply.nilArray()
 }
 
-/** Parses LIMIT of SINTERCARD and ZINTERCARD, from argument `from` on. Without one: `Infinity`. */
+/**
+ * Parses LIMIT of SINTERCARD and ZINTERCARD, from argument `from` on. Returns `Infinity` if there
+ * is no limit.
+ */
 export function limitOption(args: Arguments, from: number): number {
   let limit = Infinity
   for (let i = from; i < args.count; i += 2) {

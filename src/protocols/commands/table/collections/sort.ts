@@ -36,7 +36,7 @@ interface Options {
   isAlpha: boolean
   isDescending: boolean
   start: number
-  /** The count of LIMIT. Negative: all elements. */
+  /** The count of the option LIMIT. A negative count selects all elements. */
   count: number
 }
 
@@ -81,7 +81,7 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
       const { isNull, buffer, start, end } = resultsOf(outcome).next()
       return isNull ? null : buffer.toString('latin1', start, end)
     } catch (error) {
-      // A key of another type counts as missing.
+      // As in Redis, a key with the wrong type for the pattern is treated as missing.
       if (error instanceof CacheError && error.code !== 'CROSS_SLOT') return null
       throw error
     }
@@ -110,7 +110,8 @@ function compare<T extends string | number>(one: T, other: T): number {
 function inOrder(elements: readonly string[], isAlpha: boolean, weightOf: Lookup): string[] {
   const weighed = elements.map((element) => {
     const text = weightOf(element)
-    // The prefix `+` sorts missing weights before all others, even before empty ones.
+    // Prefix each existing weight with `+`, so that a missing weight (the empty string) sorts
+    // before all others, even before an empty value.
     return { element, weight: isAlpha ? (text === null ? '' : `+${text}`) : numberOf(text ?? '') }
   })
   weighed.sort((one, other) => compare(one.weight, other.weight) || (isAlpha ? 0 : compare(one.element, other.element)))

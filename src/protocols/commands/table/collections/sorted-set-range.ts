@@ -44,15 +44,19 @@ function lexLimit(args: Arguments, i: number): Buffer {
   return limit
 }
 
-/** The options that the name of an older command, such as ZREVRANGEBYSCORE, implies. */
+/**
+ * The options that an older command implies by its name. For example, ZREVRANGEBYSCORE implies
+ * BYSCORE and REV.
+ */
 interface Form {
   readonly by?: By
   readonly isReversed?: boolean
 }
 
 /**
- * Reads a range and its options, as arguments of `SortedSetCommand.Range`. The minimum is argument
- * `minAt`. The order of the checks is that of Redis. ZRANGESTORE allows no WITHSCORES.
+ * Parses a range of a sorted set and its options, and returns them as the arguments of
+ * `SortedSetCommand.Range`. The minimum is in argument `minAt`. Errors are checked in the same
+ * order as in Redis. `mayHaveScores` is false for ZRANGESTORE, which has no option WITHSCORES.
  */
 export function rangeArguments(
   args: Arguments,

@@ -79,7 +79,7 @@ const ADD: OneOperation = {
   },
 }
 
-/** Replies with the next string, which is a score or null. */
+/** Replies with the next result of a sorted set command, which is a score or null. */
 export function writeScore(reply: ReplyWriter, results: StringReader): void {
   results.next()
   if (results.isNull) reply.nil()

@@ -1,9 +1,9 @@
 /**
  * EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page.
  *
- * A page of the cache is a copy of whole slots, and may be larger than any reply. This member then
- * keeps the rest of the page, and returns a cursor that names the rest. So a value of any size is
- * exported as it was at one moment, and is encoded in short steps.
+ * A page is a copy of whole slots, and may be too large for one reply. This member then keeps the
+ * unsent rest of the page, and returns a cursor with which the client fetches that rest. So a value
+ * of any size is exported as it was at one moment, and is encoded in short steps.
  */
 import { randomUUID } from 'node:crypto'
 import type { SlotPage } from '../../../../cache/cache.ts'
@@ -22,16 +22,27 @@ import { dumpInParts, PART_BYTES } from './rdb-value.ts'
 
 /** The expiry time of an entry that does not expire, as in the reply of PEXPIRETIME. */
 const NO_EXPIRY = -1
-/** A reply ends at this size, which is half of the lowest `outputBufferLimitBytes`. */
+/**
+ * No further entries are added to a reply of EXPORT once it has this size. It is half of the lowest
+ * allowed `outputBufferLimitBytes`.
+ */
 const REPLY_BYTES = 128 * 1024
 /** Upper bounds for the bytes of RESP framing around a part of a value, and around a tag. */
 const PART_OVERHEAD_BYTES = 64
 const TAG_OVERHEAD_BYTES = 8
-/** While the pages kept for later replies total this size, no further page is read. */
+/**
+ * EXPORT keeps a page in memory until all of it has been sent. While the kept pages total this many
+ * bytes, no further page is read.
+ */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024
-/** The rest of a page is dropped if no client asks for it in this time. */
+/**
+ * The unsent rest of an EXPORT page is dropped if the client does not request it within this time.
+ */
 const KEPT_MS = 10_000
-/** The prefix of a cursor that names the kept rest of a page. Other cursors are numbers. */
+/**
+ * The prefix of an EXPORT cursor that refers to the unsent rest of a page. A cursor for a new page
+ * is a number.
+ */
 const REST = 'rest-'
 
 /** A part of the value of an entry. */
@@ -44,17 +55,21 @@ interface Part {
 /** The parts of a page that were not sent to the client yet. */
 interface Rest {
   readonly parts: Iterable<Part>
-  /** The cursor after the page. */
+  /** The cursor of the next page, which the client receives after the last part of this page. */
   readonly cursor: number
   readonly pageBytes: number
 }
 
-/** For each server, the unsent rests of pages by their cursors. */
+/**
+ * For each server, the EXPORT pages that have been sent only in part, by the cursor that continues
+ * them.
+ */
 const kept = new WeakMap<object, Map<string, Rest>>()
 
 function runExport(call: Call): void {
   const { session, cache, args } = call
-  // A backup without the keys that the user may not read would look complete.
+  // Refuse a user who may not read all keys. Leaving out the forbidden keys would give a backup
+  // that looks complete but is not.
   if (session.user?.readsAllKeys !== true) throw new ReplyError(NO_PERMISSION.key(''))
   const { server } = session
   const rests = kept.get(server) ?? new Map<string, Rest>()
@@ -97,7 +112,10 @@ function* stringInParts(value: Buffer): Generator<Buffer, void, undefined> {
   for (let at = 0; at === 0 || at < value.length; at += PART_BYTES) yield value.subarray(at, at + PART_BYTES)
 }
 
-/** Replies with the next parts of a page, and keeps the rest under a new cursor. */
+/**
+ * Replies with as many parts of a page as fit into one reply. If parts remain, they are kept in
+ * `rests` under a new cursor.
+ */
 function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: DeferredReply): void {
   const parts: Part[] = []
   let bytes = 0
@@ -122,7 +140,8 @@ function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: De
 }
 
 /**
- * Drops a kept rest after `KEPT_MS`. As a separate function, the timer does not capture the page.
+ * Drops the unsent rest of a page after `KEPT_MS`. This is a separate function so that the timer's
+ * closure does not keep the page in memory.
  */
 function dropLater(rests: Map<string, Rest>, cursor: string, clock: Clock): void {
   clock.after(KEPT_MS, () => rests.delete(cursor))

@@ -43,9 +43,9 @@ import { ReplyError } from '../../reply-error.ts'
 import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
 
 /**
- * Limit for the items that RESTORE loads. A value is loaded in one event-loop turn, and a few
- * compressed bytes can stand for millions of items. Fields, values and scores count one each.
- * `jackdaw import` stores a larger value in parts.
+ * The limit for the number of items in one value of RESTORE. The limit is needed because a value is
+ * loaded in one event-loop turn, and a few compressed bytes can stand for millions of items. Each
+ * field, value and score counts as one item. `jackdaw import` stores a larger value in parts.
  */
 export const MAX_LOADED_ITEMS = 250_000
 /**
@@ -101,8 +101,8 @@ export function dumpValue(entry: Entry): Buffer {
 }
 
 /**
- * Returns the value of `dumpValue` in parts, each of which costs O(`PART_BYTES`) and one copy of an
- * item. The entry must not change meanwhile.
+ * Serializes a value as DUMP does, and yields the result in parts. Producing one part takes
+ * O(`PART_BYTES`), plus copying one item. The entry must not change during the iteration.
  */
 export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Generator<Buffer, void, undefined> {
   const sum = new Crc64()
@@ -173,8 +173,8 @@ export interface LoadedValue {
 }
 
 /**
- * Reads a dumped value, up to the largest collection. Throws `MalformedError`, and `ReplyError` for
- * too many items and for an item over `maxItemBytes`. O(n).
+ * Parses a value in the format of DUMP. Throws `MalformedError` for invalid data, and `ReplyError`
+ * if there are too many items or an item is longer than `maxItemBytes`. O(n).
  */
 export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION_BYTES): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES), maxItemBytes)
@@ -189,7 +189,10 @@ class ValueLoader {
   readonly reader: ByteReader
   /** The items, as arguments of the command that adds them. */
   readonly #items = new ByteWriter()
-  /** The budget for decompressed strings, which can be much longer than the payload. */
+  /**
+   * How many more bytes of strings the value may have after decompression. The payload's size is no
+   * bound, because compressed strings can expand greatly.
+   */
   #bytesLeft = MAX_COLLECTION_BYTES
   #itemsLeft = MAX_LOADED_ITEMS
   readonly #maxItemBytes: number

@@ -13,7 +13,8 @@ import { NO_PERMISSION } from '../permissions.ts'
 function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup {
   if (args.is(at, 'TAG')) {
     if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
-    // Refuse a trailing DRYRUN. Taken as a tag, it would delete the keys that were to be counted.
+    // Refuse DRYRUN as the last argument. It would be parsed as another tag, and the command would
+    // really delete the keys that the user only wanted to count.
     if (args.count > at + 2 && args.is(args.count - 1, 'DRYRUN'))
       throw new ReplyError('ERR DRYRUN must come before TAG')
     return { tags: tagArguments(args, at + 1, args.count - at - 1) }

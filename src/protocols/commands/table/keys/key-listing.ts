@@ -28,13 +28,13 @@ interface KeyWalkOptions {
 class KeyList {
   readonly #values: boolean
   readonly #bulks = new ByteWriter()
-  /** The last key, for the cursor. */
+  /** The last key in the list. It is the cursor from which the next page continues. */
   last: Buffer | null = null
   count = 0
   /** True if the listing stopped at a limit, and more keys match. */
   more = false
 
-  /** With `values`, the list has the value of each key after the key. */
+  /** If `values` is true, each key in the list is followed by its value. */
   constructor(values: boolean) {
     this.#values = values
   }
@@ -75,7 +75,8 @@ export function readableBy(user: User | null): (entry: Pick<Entry, 'key' | 'keyS
 }
 
 /**
- * Returns a visitor that adds matching, readable entries to `keys`. It returns false at a limit.
+ * Returns a visitor that adds an entry to `keys` if it matches and the user may read it. The
+ * visitor returns false to stop the listing when `maxKeys` or `maxBytes` is reached.
  */
 function gatherer(
   keys: KeyList,

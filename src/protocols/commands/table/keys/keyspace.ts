@@ -21,14 +21,17 @@ const MAX_KEYS_BYTES = 16 * 1024 * 1024
 
 const TOO_MANY_KEYS = 'ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page'
 
-/** Keys that RANDOMKEY draws before it searches for one that the user may read. */
+/**
+ * RANDOMKEY draws at most this many random keys to find one that the user may read. After that, it
+ * falls back to a search.
+ */
 const MAX_DRAWS = 20
 
 /** A higher COUNT of SCAN is reduced to this value. */
 const MAX_COUNT = 10_000
 /**
- * In a script, a lower COUNT of SCAN is raised to this value. Each page costs a round trip to all
- * members, and a script reads page after page.
+ * If a script calls SCAN with a lower COUNT, this value is used instead. Each page costs a round
+ * trip to all members, so small pages would make a script that loops over SCAN slow.
  */
 const MIN_COUNT_IN_SCRIPTS = 1000
 

@@ -1,6 +1,6 @@
 /**
- * Commands of Jackdaw against stampedes (see `protocols/requests/lease-reads.ts`). The client with
- * the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
+ * Commands of Jackdaw against cache stampedes (see `protocols/requests/lease-reads.ts`). The client
+ * with the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
  * commands of its connection start without waiting for it. BGETLEASE blocks the connection.
  */
 

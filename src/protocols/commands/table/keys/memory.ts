@@ -6,7 +6,10 @@ import { containerRow, directRows, helpRow } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { MEMORY_USAGE } from './object.ts'
 
-/** From this share of the limit on, a member evicts entries or rejects writes. */
+/**
+ * A member counts as full when it uses this share of its memory limit. It then evicts entries or
+ * rejects writes.
+ */
 const FULL_SHARE = 0.95
 /** MEMORY DOCTOR reports client memory above this share of the memory limit. */
 const CLIENTS_SHARE = 0.1

@@ -13,7 +13,7 @@ import { listKeys } from './key-listing.ts'
 
 const DEFAULT_LIMIT = 1000
 const MAX_LIMIT = 10_000
-/** A page that reaches this size ends early. */
+/** A page of SEARCH ends when it has this many bytes, even if it has fewer keys than LIMIT. */
 const MAX_PAGE_BYTES = 4 * 1024 * 1024
 
 interface Search {
@@ -53,8 +53,9 @@ function limitArgument(args: Arguments, i: number): number {
 }
 
 /**
- * The cursor is the last key of the previous page. An empty cursor starts at the first key, so that
- * a loop can start and end with the same value.
+ * Parses the cursor of SEARCH, which is the last key of the previous page in base64url. An empty
+ * cursor starts at the first key. The last page returns an empty cursor too, so a client's loop can
+ * start and end with the same value.
  */
 function cursorArgument(args: Arguments, i: number, maxKeyBytes: number): Buffer | null {
   if (args.length(i) === 0) return null

@@ -1,6 +1,6 @@
 /**
- * ACL: shows users and their permissions. The users of all members come from one file, so commands
- * that would change those of a single member are refused.
+ * ACL: shows users and their permissions. All members read their users from the same file.
+ * Subcommands that change users are refused, because they would affect only one member.
  */
 import { randomBytes } from 'node:crypto'
 import { CATEGORIES, type Category, READS, type User, WRITES } from '../../../../access/index.ts'

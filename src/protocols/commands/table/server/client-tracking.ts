@@ -13,7 +13,7 @@ import type { Call, CommandFlag, CommandRow } from '../command.ts'
 import { errorText } from '../outcome-reply.ts'
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
-/** Limit for the length of all prefixes of a client. */
+/** The limit for the total bytes of all prefixes that one client tracks. */
 const MAX_PREFIX_BYTES = 64 * 1024
 
 const NO_RECEIVER = 'ERR The client ID you want redirect to does not exist'
@@ -80,8 +80,8 @@ function track(call: Call): void {
 }
 
 /**
- * Turns tracking on, after it has found the REDIRECT target at any member. `done` gets the text of
- * an error, or `null`.
+ * Turns tracking on. With REDIRECT, it first looks for the target client, which may be connected to
+ * any member. `done` gets the text of an error, or `null`.
  */
 function turnOn(
   call: Call,

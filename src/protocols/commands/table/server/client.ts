@@ -14,7 +14,10 @@ import { containerRow, directRows, helpRow, replyOk } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 import { TRACKING_COMMANDS, TRACKING_HELP } from './client-tracking.ts'
 
-/** Limit for names, which the member keeps and returns in CLIENT LIST. */
+/**
+ * The maximum length of a client name or library name. The member keeps these names in memory and
+ * returns them in CLIENT LIST.
+ */
 const MAX_NAME_BYTES = 1024
 /** Limit for CLIENT PAUSE, so that a forgotten pause ends. */
 const MAX_PAUSE_MS = 60_000
@@ -244,8 +247,9 @@ function maxStale({ args, session, reply }: Call): void {
 }
 
 /**
- * CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported: a Service or a proxy may be
- * in between, so the member does not know which addresses the client can reach.
+ * CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported, with which a notification
+ * names no new address. The client may connect through a Kubernetes Service or a proxy, so the
+ * member does not know which addresses the client can reach.
  */
 function hearMoves({ args, session, reply }: Call): void {
   const hears = readSwitch(args, 2)
@@ -274,7 +278,8 @@ function setInfo({ args, session, reply }: Call): void {
 function setReply({ args, session }: Call): void {
   if (args.is(2, 'ON')) {
     session.replyMode = 'on'
-    // Use `send`: the command's own writer discards everything if replies were off at its start.
+    // Send the OK of CLIENT REPLY ON directly to the connection. If replies were off when this
+    // command started, its normal reply writer discards everything.
     session.control.send((reply) => reply.ok())
   } else if (args.is(2, 'OFF')) {
     session.replyMode = 'off'

@@ -83,8 +83,8 @@ export class RenderedReply {
 }
 
 /**
- * Assigns all slots to the primary of unsharded database 0, so that a cluster client reaches that
- * primary with any key.
+ * Returns a view of the cluster in which one member owns all slots: the primary of the unsharded
+ * database 0. That member has all keys, so cluster clients should send it every command.
  */
 function asOneShard(snapshot: ClusterSnapshot): ClusterSnapshot {
   const range = snapshot.ranges.find(({ to }) => to >= UNSHARDED_SLOT) as SlotRange
@@ -141,13 +141,15 @@ export const SHARDS = new RenderedReply((reply, snapshot) => {
 })
 
 /**
- * CLUSTER OWNERS has one byte for each slot, and 0 means no owner, so it lists this many members.
+ * The maximum number of members that CLUSTER OWNERS can list. It encodes the owner of each slot in
+ * one byte, and 0 means that the slot has no owner.
  */
 const MAX_OWNERS = 255
 
 /**
- * The reply of CLUSTER OWNERS. First, one byte for each slot: the position of its primary in the
- * list of members, counted from 1. Then that list: run ID, host, port and health.
+ * The reply of CLUSTER OWNERS, which has two elements. The first has one byte for each slot: the
+ * position of the slot's primary in the list of members, counted from 1. The second is that list,
+ * with the run ID, host, port and health of each member.
  */
 export const OWNERS = new RenderedReply((reply, snapshot) => {
   const members = snapshot.members.filter(isShown).slice(0, MAX_OWNERS)

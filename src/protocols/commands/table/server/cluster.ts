@@ -20,7 +20,10 @@ const FAST: readonly CommandFlag[] = ['fast', 'loading', 'stale']
  */
 const MAX_LISTED_KEYS = 10_000
 
-/** How stale the reads after READONLY may be, if the member has no `maxStaleMs`. */
+/**
+ * How stale, in ms, the reads of a client may be after READONLY, if the option `maxStaleMs` is not
+ * set.
+ */
 const READONLY_STALE_MS = 1000
 
 const HELP = [

@@ -19,11 +19,16 @@ import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
 import { ALL_KEYS, helpRow, NO_KEY, ONE_KEY, replyWhen, replyWithResult } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
-/** Limit for the names of all subscriptions of one client. */
+/**
+ * The limit for the total bytes of all channel names and patterns that one client is subscribed to.
+ */
 const MAX_NAME_BYTES = 1024 * 1024
 const NAME_OVERHEAD_BYTES = 64
 
-/** The difference between subscriptions to channels, shard channels and patterns. */
+/**
+ * The operations that differ between the three kinds of subscriptions: channels, shard channels and
+ * patterns.
+ */
 interface Kind {
   /** Throws `ReplyError` if the name is too long. */
   readonly check: (args: Arguments, i: number, limits: Limits) => void
@@ -308,7 +313,10 @@ function countOf({ shardChannels, subscriptions }: Session, kind: Kind): number 
   return kind === SHARD_CHANNELS ? shardChannels.size : subscriptions - shardChannels.size
 }
 
-/** Confirmations are push messages, so CLIENT REPLY OFF does not suppress them. */
+/**
+ * Confirms a subscription or its removal to the client. The confirmation is a push message, so
+ * CLIENT REPLY OFF does not suppress it.
+ */
 function confirm(reply: ReplyWriter, session: Session, word: string, name: Buffer | null, subscriptions: number): void {
   const write = (target: ReplyWriter): void => {
     target.push(3)
@@ -365,7 +373,10 @@ function listChannels(call: Call, kind: ChannelKind): void {
   )
 }
 
-/** PUBSUB NUMPAT. A pattern counts once, however many clients and members have it. */
+/**
+ * PUBSUB NUMPAT. A pattern counts once, however many clients at however many members are subscribed
+ * to it.
+ */
 function countPatterns(call: Call): void {
   let count = 0
   replyWithResult<void>(

@@ -22,7 +22,10 @@ import type { Call, CommandFlag, CommandRow } from '../command.ts'
 /** Limit for the number of patterns in one CONFIG GET. */
 const MAX_PATTERNS = 256
 
-/** How long INFO waits for the section Keyspace, unless the client has named it. */
+/**
+ * How long INFO waits for the other members to count their keys before it leaves out the Keyspace
+ * section. The limit does not apply if the client has asked for that section by name.
+ */
 const MAX_KEYSPACE_MS = 500
 
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
@@ -45,7 +48,10 @@ const DEBUG_HELP = [
   '    Block this client only.',
 ]
 
-/** Limit for WAIT, also if its timeout is 0 (no timeout). */
+/**
+ * The longest time that WAIT blocks. It also applies to the timeout 0, which means "forever" in
+ * Redis.
+ */
 const MAX_WAIT_MS = 600_000
 /** Upper bound for the number of replicas in WAIT. */
 const MAX_REPLICAS = 0xffff
@@ -165,9 +171,10 @@ function lastSave({ session, reply }: Call): void {
 }
 
 /**
- * INFO. The section Keyspace covers the cluster, or on the cluster port the primary slots of this
- * member. Clients use INFO to check their connection. So unless they name this section, it is left
- * out if the other members cannot count in time.
+ * INFO. The Keyspace section counts the keys of the whole cluster. On the port for cluster clients,
+ * it counts only the slots of which this member is the primary. Clients use INFO as a health check,
+ * so it must not hang: the section is left out if the other members do not answer in time, unless
+ * the client has asked for it by name.
  */
 function info(call: Call): void {
   const { args, session, cache } = call
@@ -209,9 +216,10 @@ function time({ cache, reply }: Call): void {
 }
 
 /**
- * WAIT tracks the slots that a client writes to only after its first WAIT. Before, it waits for the
- * writes of all clients, which takes longer but is correct. If a slot had a failover since the
- * first write, the write may be lost. WAIT then returns 0 until the client writes again.
+ * WAIT. The slots that a client writes to are only recorded after its first WAIT. So that first
+ * WAIT covers all slots, which takes longer but is correct. If a slot has had a failover since the
+ * client's first unconfirmed write, that write may be lost. WAIT then returns 0 until the client
+ * writes again.
  */
 function wait(call: Call): void {
   const { args, session, cache } = call
@@ -221,7 +229,8 @@ function wait(call: Call): void {
   const written = session.writtenSlots
   const slots = written === null || written.size === 0 ? allSlots() : [...written]
   session.writtenSlots ??= new Set()
-  // A write resets `askedSince`, so at most one of these two fields is set.
+  // Find the time of the oldest write to confirm: the first write since the last WAIT, or else the
+  // one that the last WAIT could not confirm. At most one of the two fields is set.
   const since = session.unconfirmedSince ?? session.askedSince
   session.askedSince = since
   session.unconfirmedSince = null
@@ -247,7 +256,7 @@ function readNumber(word: string, text: string): number {
 }
 
 function lolwut({ args, session, reply }: Call): void {
-  // The version is validated and ignored.
+  // Redis accepts the option VERSION for LOLWUT. Its value is validated here, but has no effect.
   if (args.count > 2 && args.is(1, 'VERSION')) integerArgument(args, 2)
   reply.verbatim('txt', `${BIRD}\n\nJackdaw ver. ${session.server.version}\n`)
 }
@@ -269,7 +278,8 @@ function configGet(call: Call): void {
       reply.text(settings.get(name))
     }
   }
-  // Exchange `notify-keyspace-events` first: a member that has just joined may not have it yet.
+  // Before replying with `notify-keyspace-events`, synchronize it with the other members, because
+  // this member may have just joined and not have the current value yet.
   if (found.has(KEYSPACE_EVENTS)) replyWhen(call, (done) => keyspaceEvents.sync.run(done), write)
   else write(call.reply)
 }
@@ -289,7 +299,7 @@ function configSet(call: Call): void {
   setParameters(args, session.server)
   const setElsewhere = (done: Done<unknown>): void => {
     if (flags === null) askOthers(call, done)
-    // Members that cannot be reached get the flags later.
+    // Members that are unreachable now receive the new `notify-keyspace-events` later.
     else keyspaceEvents.set(flags, () => (args.count === 4 ? done(null, null) : askOthers(call, done)))
   }
   replyWithResult(call, setElsewhere, replyOk)

@@ -15,7 +15,7 @@ import { errorText } from '../outcome-reply.ts'
 
 /** Limit for the watched keys of one client. */
 const MAX_WATCHES = 10_000
-/** Limit for the requests of one WATCH that wait for other members. */
+/** One WATCH command has at most this many reads of key versions in flight at a time. */
 const WATCHES_IN_FLIGHT = 128
 const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
 
@@ -112,7 +112,8 @@ function watch(call: Call): void {
   const { session, cache } = call
   if (session.control.inTransaction) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
   if (call.args.count - 1 > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
-  // Keep the pending keys in the session, so that they are freed as soon as its connection closes.
+  // Store the keys that still have to be read in the session, not in a closure, so that their
+  // memory is freed as soon as the connection closes.
   session.expectWatches(unwatchedKeys(call))
   const before = session.watches.length
   let failed: CacheError | null = null
@@ -130,7 +131,8 @@ function watch(call: Call): void {
     later?.finish()
   }
   const proceed = (): void => {
-    // A local key calls back during the loop below, which then continues by itself.
+    // Avoid recursion: the read of a local key calls back synchronously from within the loop below,
+    // and that loop goes on with the next key anyway.
     if (isStarting) return
     isStarting = true
     // Start no further read after a failure: it would only delay the error reply.
@@ -158,7 +160,8 @@ function watch(call: Call): void {
  * `ReplyError` if there are too many.
  */
 function unwatchedKeys({ args, session }: Call): Buffer[] {
-  // Compare stored keys, because they include the database.
+  // Compare the keys with their database prefix, because the same name in another database is a
+  // different key.
   const known = new Set(session.watches.map(({ key }) => key.toString('latin1')))
   const keys: Buffer[] = []
   for (let i = 1; i < args.count; i++) {

@@ -192,8 +192,8 @@ const autoClaim = refusable(
 )
 
 /**
- * Returns `prepare` for a subcommand of XGROUP whose arguments are a group and perhaps a consumer.
- * `first` is inserted before them.
+ * Returns the `prepare` function for a subcommand of XGROUP that takes a group name and optionally
+ * a consumer name. The values in `first` are passed to the collection command before these names.
  */
 function onNames(code: GroupCommand, first: readonly Buffer[] = []): OneOperation['prepare'] {
   return (args, operation) => void prepareList(args, operation, 2, code, first, 3)

@@ -24,7 +24,10 @@ import { refusable, refusalsOfSubcommand, subcommandSyntaxError, writeEntries, w
 const KEY_AT = 2
 const DEFAULT_COUNT = 10
 
-/** A reply as a tree of values. Objects become RESP maps, and a function writes its part itself. */
+/**
+ * A reply as a tree of values. An object becomes a RESP map, and a function is called to write its
+ * part of the reply.
+ */
 type Report = null | number | string | Buffer | Report[] | { readonly [field: string]: Report } | WritePart
 type WritePart = (reply: ReplyWriter) => void
 

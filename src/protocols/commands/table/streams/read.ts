@@ -91,8 +91,8 @@ function writeFound(reply: ReplyWriter, args: Arguments, found: Found): void {
 }
 
 /**
- * Prepares the read that resolves a special ID: the last entry for `+`, otherwise the highest ID so
- * far, which `$` needs.
+ * Prepares the read that resolves a special ID of XREAD. For `+`, it reads the last entry of the
+ * stream. Otherwise it reads the highest ID so far, which is what `$` stands for.
  */
 function prepareLast(args: Arguments, keyAt: number, idAt: number): Operation {
   return args.is(idAt, '+')
@@ -187,8 +187,9 @@ const readGroup: AtomicCommand = {
         leftBytes -= entries.remainingBytes
         found.push([keysAt + i, Buffer.from(entries.rest())])
       } catch (error) {
-        // If earlier streams have delivered entries, reply with those instead of the error, so that
-        // they are not lost. The failed stream is unchanged.
+        // If entries of earlier streams have already been marked as delivered, reply with them
+        // instead of the error, because the consumer would otherwise never see them. The stream
+        // whose read failed is unchanged.
         if (leftBytes === MAX_RESULT_BYTES || !(error instanceof CacheError)) throw error
         break
       }

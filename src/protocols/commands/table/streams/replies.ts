@@ -49,7 +49,10 @@ export function refusalsOfSubcommand(noStream: string = NO_SUCH_KEY): Refusals {
   }
 }
 
-/** Returns the action of a stream command whose one operation can end with a `StreamRefusal`. */
+/**
+ * Returns the action of a stream command that has one operation and can be refused, for example
+ * because its group does not exist. `refusals` supplies the error text.
+ */
 export function refusable(
   refusals: Refusals,
   prepare: OneOperation['prepare'],

@@ -23,8 +23,8 @@ import { ONE_KEY, on, reads, updates } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 
 /**
- * Bit offsets are below this limit, the 512 MiB of a Redis string. `maxValueBytes` is checked
- * later.
+ * The exclusive upper limit for a bit offset: the number of bits in 512 MiB, the largest string of
+ * Redis. The stricter limit `maxValueBytes` is checked later.
  */
 const OFFSET_END = 2 ** 32
 const INVALID_OFFSET = 'ERR bit offset is not an integer or out of range'
@@ -34,7 +34,7 @@ const INVALID_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note
 const HASH = 0x23
 const COMMA = 0x2c
 
-/** Number of bits that are set, for each byte. */
+/** A lookup table with the number of set bits in each byte value. */
 const BITS_OF = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length)
 
 /** Parses a bit offset. If `width` is given, `#n` stands for `n * width`, as in BITFIELD. */
@@ -133,7 +133,8 @@ function typeArgument(args: Arguments, i: number): { signed: boolean; width: num
 }
 
 /**
- * Writes the reply of BITFIELD. `text` has a comma after each result, and an empty result is null.
+ * Writes the reply of BITFIELD. `text` has the results as decimal numbers, each followed by a
+ * comma. An empty result becomes null.
  */
 function writeResults(reply: ReplyWriter, text: Buffer): void {
   let count = 0
@@ -154,8 +155,9 @@ interface Range {
 }
 
 /**
- * The range of a value of `length` bytes that the arguments from `i` on select: `[start [end [BYTE
- * | BIT]]]`, in bytes by default. Negative positions count from the end of the value.
+ * Returns the bit range that the arguments `[start [end [BYTE | BIT]]]`, from index `i` on, select
+ * in a value of `length` bytes. The positions are in bytes by default, and negative ones count from
+ * the end of the value.
  */
 function rangeOf(args: Arguments, i: number, length: number): Range {
   if (args.count <= i) return { start: 0, end: length * 8 }
@@ -170,7 +172,10 @@ function rangeOf(args: Arguments, i: number, length: number): Range {
   return { start: start * bitsPerStep, end: (last + 1) * bitsPerStep }
 }
 
-/** Checks the arguments of `rangeOf`. */
+/**
+ * Validates the range arguments `[start [end [BYTE | BIT]]]` from index `i` on. Throws
+ * `ReplyError`.
+ */
 function checkRange(args: Arguments, i: number): void {
   if (args.count > i + 3) throw new ReplyError(SYNTAX_ERROR)
   for (let at = i; at < Math.min(i + 2, args.count); at++) integerArgument(args, at)
@@ -219,7 +224,8 @@ function replyBitPos(reply: ReplyWriter, outcome: Outcome, args: Arguments): voi
   const value = bytesOf(outcome)
   const { start, end } = rangeOf(args, 3, value.length)
   const position = findBit(value, bit, start, end)
-  // If no end is given, the value counts as padded with zeros, as in Redis.
+  // If BITPOS looks for a 0 bit and no end is given, treat the value as padded with zeros, as Redis
+  // does. A value of only 1 bits then gives the position just after its end.
   const isOpen = bit === 0 && args.count < 5 && start < end
   reply.integer(position === -1 && isOpen ? end : position)
 }

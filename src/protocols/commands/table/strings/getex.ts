@@ -13,7 +13,10 @@ import { type ExpiryFormat, expiryFormat, setExpiry } from '../arguments/expiry-
 import { on, replyValue } from '../builders.ts'
 
 const OPTIONS_AT = 2
-/** Results of `option` that are not positions: GETEX has no option, or it has PERSIST. */
+/**
+ * Special results of parsing the options of GETEX, in place of an argument index: the command has
+ * no option, or it has the option PERSIST.
+ */
 const NO_OPTION = 0
 const PERSIST = -1
 
@@ -38,7 +41,10 @@ export function replyGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments
   else reply.error(text)
 }
 
-/** Returns the position of the last expiry value, `NO_OPTION` or `PERSIST`. */
+/**
+ * Parses the options of GETEX. Returns the index of the argument with the expiry value (the last
+ * one, if the option is repeated), or the constant `NO_OPTION` or `PERSIST`.
+ */
 function option(args: Arguments): number {
   let format: ExpiryFormat | null = null
   let found = NO_OPTION

@@ -47,7 +47,8 @@ const add: AtomicCommand['run'] = (args, execute, reply) => {
 }
 
 const count: AtomicCommand['run'] = (args, execute, reply) => {
-  // Cap the estimate: a crafted value can have one that does not fit a RESP integer.
+  // Cap the estimate, because a maliciously crafted HyperLogLog can give a count that does not fit
+  // into a RESP integer.
   reply.integer(Math.min(unionOfKeys(args, execute).estimate(), Number.MAX_SAFE_INTEGER))
 }
 

@@ -15,7 +15,10 @@ import { on, reads, TWO_KEYS } from '../builders.ts'
 import type { CommandRow, SavedOutcome } from '../command.ts'
 import { repliedWithFailure } from '../failure-reply.ts'
 
-/** Limit for the product of the two lengths. */
+/**
+ * LCS refuses two values if the product of their lengths exceeds this number, which is the size of
+ * its table.
+ */
 const MAX_CELLS = 1024 * 1024
 
 const OPTIONS_AT = 3
@@ -71,8 +74,8 @@ function writeReply(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)
 }
 
 /**
- * Returns the table. Cell `i * (b.length + 1) + j` has the length for the first `i` bytes of `a`
- * and the first `j` bytes of `b`.
+ * Returns the dynamic programming table of LCS. Cell `i * (b.length + 1) + j` has the length of the
+ * longest common subsequence of the first `i` bytes of `a` and the first `j` bytes of `b`.
  */
 function lengths(a: Buffer, b: Buffer): Uint16Array | Uint32Array {
   const width = b.length + 1

@@ -15,7 +15,8 @@ import type { CommandRow, ManyOperations } from '../command.ts'
 import { repliedWithFailure } from '../failure-reply.ts'
 
 /**
- * Applies one operation to every key and replies with the number of outcomes that `counts` accepts.
+ * Returns the action of a command such as DEL or EXISTS. It applies the operation `code` to every
+ * key, and replies with the number of outcomes for which `counts` returns true.
  */
 function counting(code: Op, flags: Flags, counts: (outcome: Outcome) => boolean): ManyOperations {
   return {

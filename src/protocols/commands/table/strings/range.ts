@@ -12,8 +12,8 @@ import type { CommandRow, OneOperation } from '../command.ts'
 import { STRING_TOO_LONG } from '../failure-reply.ts'
 
 /**
- * `proto-max-bulk-len` of Redis: longer values get the error of Redis. Shorter ones over
- * `maxValueBytes` get the error of the cache.
+ * The largest string of Redis (`proto-max-bulk-len`). A longer value is refused with the same error
+ * as in Redis. A value within this limit but above `maxValueBytes` is refused by the cache.
  */
 const MAX_STRING_BYTES = 512 * 1024 * 1024
 
