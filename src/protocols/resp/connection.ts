@@ -40,7 +40,10 @@ export interface RespCounters {
   protocolErrors: number
   idleKills: number
   halfRequestKills: number
-  /** Last time a client that sent HTTP was logged, by `Clock.now`. */
+  /**
+   * The time (`Clock.now`) of the last warning about a client that sent an HTTP request to the
+   * Redis port. It limits the rate of these warnings.
+   */
   crossProtocolLoggedMs: number
 }
 
@@ -58,14 +61,20 @@ export interface ConnectionContext extends CommandContext {
   readonly left: (connection: Connection) => void
 }
 
-/** Limits for clients that have to log in and have not done so. */
+/**
+ * Limits for a client that must log in and has not done so yet: the size of its buffered input, and
+ * how long it may be idle.
+ */
 const MAX_UNAUTHENTICATED_INPUT_BYTES = 16 * 1024
 const UNAUTHENTICATED_IDLE_MS = 10_000
-/** While a command waits for earlier ones, the socket is read up to this amount of input. */
+/**
+ * While a command waits for earlier commands to finish, the connection keeps reading its socket
+ * until this many bytes of input are buffered.
+ */
 const MAX_WAITING_INPUT_BYTES = 64 * 1024
 /**
- * Limit for the Pub/Sub messages that are held back until a reply is written. Above it, they are
- * sent before the reply.
+ * The limit for the bytes of Pub/Sub messages that are held back so that the reply of the current
+ * command is sent first. Above the limit, the messages are sent without waiting for that reply.
  */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
@@ -96,7 +105,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #working = false
   #scheduled = false
   /**
-   * True if the last command has ended outside of `#work`, so `sendReplies` must clean up after it.
+   * True if the last command has finished asynchronously and no further input is waiting. The
+   * execution loop (`#work`) is then skipped, and `sendReplies` does its cleanup instead.
    */
   #isAnswered = false
   /**
@@ -105,35 +115,52 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #commandWaiting = false
   /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false
-  /** The time slice ended before the input did. Execution continues in the next event-loop turn. */
+  /**
+   * True if the connection has used up its time slice while input was left. Execution continues in
+   * the next event-loop turn.
+   */
   #yielded = false
   readonly #timeSlice: TimeSlice
   /**
-   * Pub/Sub messages that are held back until the command in progress has replied: one that the
-   * client has published to itself, and all later ones.
+   * Pub/Sub messages that are held back until the command in progress has replied. The first is a
+   * message that the client has published to itself, and later messages queue behind it to keep
+   * their order.
    */
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
-  /** The last read filled the buffer, so the next one may follow in the same event-loop turn. */
+  /**
+   * True if the last socket read filled the read buffer, so that another read may follow in the
+   * same event-loop turn.
+   */
   #lastReadFull = false
-  /** Reading is paused because the input of all clients exceeds its memory limit. */
+  /**
+   * True while reading is paused, because the input of all clients together exceeds its memory
+   * limit.
+   */
   #inputHeld = false
   #inputEnded = false
-  /** The last reply of a connection that is `ending`. */
+  /** The error reply that is sent last, before a connection in the state `ending` is closed. */
   #finalError = ''
   /** When the state became `ended`, by `Clock.now`. */
   #endedMs = 0
   /**
-   * Number of the incomplete command at the last check (`Parser.ended`), and the time when it was
-   * first seen.
+   * The sequence number of the command that was only partly received at the last timeout check, and
+   * the time when a check first saw that command. They detect a command that takes too long to
+   * arrive.
    */
   #partialCommand: number | null = null
   #partialSinceMs = 0
-  /** Bytes that the socket had sent at the last check, to see whether the client reads. */
+  /**
+   * The total bytes that the socket had sent at the last timeout check. If the total has grown by
+   * the next check, the client is still reading.
+   */
   #sentBytes = 0
   /** Total bytes that the reply writer has passed to `take`. */
   #takenBytes = 0
-  /** Bytes of push messages that were written since the socket last had no unsent output. */
+  /**
+   * The bytes of push messages, such as Pub/Sub messages, that were written since the socket's
+   * output was last empty.
+   */
   #pushedBytes = 0
 
   constructor(id: number, accepted: Socket, context: ConnectionContext) {
@@ -203,7 +230,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return (isIdle || this.#dispatcher.waitsForKeys) && this.outputBytes === 0
   }
 
-  /** See `Dispatcher.mayHaveTaken`. */
+  /**
+   * Whether a blocking command such as BLPOP may be popping an item now, or may have popped one
+   * since `sinceMs`.
+   */
   mayHaveTaken(sinceMs: number): boolean {
     return this.#dispatcher.mayHaveTaken(sinceMs)
   }
@@ -236,7 +266,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   send(write: (reply: ReplyWriter) => void): void {
     if (this.ended) return
-    // Catch exceptions, because the caller is the cache or the request of another client.
+    // Handle an exception here, so that it closes only this connection. The caller is the cache or
+    // another client's command, which must not fail because of it.
     try {
       const reply = this.reply()
       const start = this.#takenBytes + reply.length
@@ -251,16 +282,17 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   replied(room: Room): void {
     if (!room.isTaken) return
-    // Flush a long reply before its reservation ends, because the memory account counts only bytes
-    // that the socket has got.
+    // Pass a long reply to the socket before releasing the memory reserved for it. Only bytes in
+    // the socket are charged to the client, so the reply would otherwise be counted nowhere.
     if (room.bytes > SLAB_BYTES || (this.#writer?.length ?? 0) > SLAB_BYTES) this.#writer?.flush()
     room.release()
   }
 
   proceed(): void {
     if (this.#working) return
-    // Skip `#work` if there is no input. Most clients wait for the reply, which is sent at the end
-    // of the event-loop turn.
+    // If no further input is waiting, there is nothing to execute, so do not schedule the execution
+    // loop. That is the common case: most clients wait for the reply, which is sent at the end of
+    // the event-loop turn anyway.
     const hasInput = this.#commandWaiting || this.inputBytes > 0 || this.#inputEnded
     const isQueued = this.#writer !== null && this.#writer.length <= SLAB_BYTES && this.#heldMessages.length === 0
     if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) this.#isAnswered = true
@@ -269,8 +301,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   end(): void {
     if (this.ended) return
-    // End a blocked command without an error, as Redis does. Queue workers reconnect after a closed
-    // connection, but exit after an error.
+    // End a blocked command without an error reply, as Redis does. The workers of job queue
+    // libraries reconnect if the connection is closed, but they exit if they get an error.
     this.#dispatcher.unblock('closed')
     this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
@@ -346,7 +378,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   evict(reason: string): void {
     if (this.#state === 'closed') return
-    // Send no error if the client has unread replies, or a command is in progress.
+    // If the client has unread replies or a command in progress, the error could not be sent next,
+    // so close the connection without it.
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
   }
@@ -362,27 +395,34 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Applies a change of the users. If the user has lost a permission, commands in progress must not
-   * go on or reply. They may have had an effect, so the connection is closed without an error.
+   * Applies a change of the ACL users to this connection. If its user has lost a permission,
+   * commands in progress must neither continue nor reply. They may already have changed data, and
+   * an error reply would wrongly suggest that they have not, so the connection is just closed.
    */
   renewUser(): void {
     const { session } = this
     const earlier = session.user
     const mayStay = session.renewUser()
     const hasLost = earlier !== null && session.user?.covers(earlier) !== true
-    // Keep the client that is executing ACL LOAD, so that it gets the reply to its own change.
+    // Do not close the connection that is executing ACL LOAD, so that it gets the reply to the
+    // command that changed the users.
     if (hasLost && !this.#dispatcher.idle && session.lastCommand !== 'acl|load') this.destroy()
     else if (mayStay) this.#dispatcher.refresh()
     else this.end()
   }
 
-  /** Retries the waiting command after CLIENT PAUSE or a subscriber handover has ended. */
+  /**
+   * Retries the command that was held back, after a pause has ended. The pause is CLIENT PAUSE, or
+   * the wait for the subscribers of a stopping member to reconnect.
+   */
   wake(): void {
     if (this.#commandWaiting) this.proceed()
   }
 
   /**
-   * Closes the connection if it is idle, sends an incomplete command, or does not close its side.
+   * Enforces the timeouts. Closes the connection if the client has been idle for too long, takes
+   * too long to send the rest of a command, or does not close its side after the server has closed
+   * its own.
    */
   check(nowMs: number): void {
     if (this.#state === 'closed') return
@@ -405,8 +445,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * For a server that stops: stops waiting for the client to close its side, once the kernel has
-   * all replies. A connection in a pool does not read, so it never closes.
+   * Called while the server stops. Destroys a half-closed connection shortly after all its replies
+   * have been passed to the kernel, without waiting for the client to close its side. A client that
+   * keeps the connection idle in a pool does not read from it, so it would never notice the close.
    */
   stopLingering(nowMs: number): void {
     if (this.#state === 'ended' && this.#socket.writableFinished && nowMs - this.#endedMs >= STOP_LINGER_MS)
@@ -434,8 +475,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const isFree = end > SLAB_BYTES ? this.#writePooled(buffer, end) : this.#write(buffer, end)
     if (this.#unsentBytes > 0) {
       if (socket.writableNeedDrain) this.#throttled = true
-      // Report the memory at once, because one message can be written to many subscribers in one
-      // event-loop turn.
+      // Report the unsent bytes immediately. One Pub/Sub message can be written to many subscribers
+      // within one event-loop turn, so a later report could come after the memory limit has been
+      // exceeded.
       this.#reportMemory()
     } else this.#pushedBytes = 0
     return isFree
@@ -444,8 +486,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Writes to the socket. Returns whether the buffer may be overwritten at once. */
   #write(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    // Copy a write that has to wait, so that a client that does not read occupies at most one reply
-    // buffer. Over TLS every write completes later, so it is always copied.
+    // Copy the bytes if the write must queue behind an earlier one, so that the reply buffer can be
+    // reused. A client that does not read then holds at most one reply buffer. Over TLS every write
+    // is asynchronous, so the bytes are always copied.
     const isCopied = socket.writableLength > 0 || this.#encrypted
     if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
     else socket.write(buffer.subarray(0, end))
@@ -453,13 +496,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Same as `#write` for a buffer from the buffer pool. If the write has to wait, its callback
-   * returns the buffer to the pool.
+   * Writes a buffer from the buffer pool to the socket, and returns whether the buffer may be
+   * reused at once. If not, the buffer is returned to the pool when the write has completed.
    */
   #writePooled(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    // The callback never runs within `write`. The socket has finished with the buffer by then, also
-    // after an error.
+    // Node calls the callback asynchronously, so `isFree` is set by then. When it runs, the socket
+    // no longer uses the buffer, even if the write has failed.
     socket.write(buffer.subarray(0, end), () => {
       if (!isFree) buffers.release(buffer)
     })
@@ -492,7 +535,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.#reportMemory()
       return
     }
-    // Reads of one event-loop turn share one time slice.
+    // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
+    // cannot starve other connections.
     const continues = this.#lastReadFull
     this.#lastReadFull = isFull
     this.source.push(shared, length)
@@ -531,8 +575,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Executes as much input as possible and flushes the replies. `byClient`: the client has sent
-   * input or read its replies. `continues`: continues the time slice of the previous call.
+   * Executes as much input as possible and flushes the replies. `byClient` is true if the call is
+   * caused by the client sending input or reading replies, which counts as activity. If `continues`
+   * is true, the time slice of the previous call goes on instead of a new one.
    */
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#state === 'closed') return
@@ -556,8 +601,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Bytes that wait for the client to read. Short writes over TLS do not count: they complete in a
-   * later event-loop turn, and no event tells when.
+   * The bytes of output that wait for the client to read. Over TLS, a small amount counts as 0:
+   * even short writes complete only in a later event-loop turn, and no event signals their
+   * completion.
    */
   get #unsentBytes(): number {
     const { writableLength, writableNeedDrain } = this.#socket
@@ -659,7 +705,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #closeIfDone(): void {
     if (!this.#dispatcher.idle || this.ended) return
     if (this.#state === 'ending') {
-      // Release the input that the arguments refer to, because the client may stay connected.
+      // Drop the reference from the last command's arguments to the input buffer, so that the
+      // buffer is freed even if the client keeps its side of the connection open.
       this.source.args.reset(NO_BYTES)
       this.session.answering = null
       this.reply().error(this.#finalError)
@@ -670,8 +717,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Sends the replies at the end of the event-loop turn. An empty or oversized buffer is handled at
-   * once, so that the next reply can reuse it.
+   * Schedules the buffered replies to be sent at the end of the event-loop turn. An empty or
+   * oversized reply buffer is flushed and returned to its pool at once, so that the next reply can
+   * reuse it.
    */
   #flush(): void {
     const bytes = this.#writer?.length ?? 0
@@ -681,10 +729,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Pauses reading (backpressure) while this member has work to do for the client. Unread replies
-   * do not pause it, because a client that writes before it reads would wait forever. A blocked
-   * command does not either: a paused socket misses the disconnect, and the command would still pop
-   * an item.
+   * Pauses reading (backpressure) while this member is behind with the client's input. Unread
+   * replies must not pause reading, because a client that writes its whole pipeline before it reads
+   * would deadlock. A blocked command such as BLPOP must not pause it either: a paused socket does
+   * not notice a disconnect, so the command would pop an item that nobody receives.
    */
   #updateReading(): void {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
@@ -731,8 +779,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Frees the memory of a closed connection. This cannot wait for the socket's 'close' event, which
-   * comes only after all other connections have been read and may have filled the memory again.
+   * Frees the memory of a closed connection immediately. The socket's 'close' event would be too
+   * late: it comes only after all other connections have been read, and their input may have
+   * exceeded the memory limit by then.
    */
   #release(): void {
     this.#dropInput()

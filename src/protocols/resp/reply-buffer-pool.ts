@@ -14,7 +14,10 @@ import { NOWHERE } from '../commands/execute/buffered-reply.ts'
 import { type Protocol, type ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
-/** The pool keeps this many buffers. More exist only while more connections are writing. */
+/**
+ * The pool keeps at most this many reply buffers. Further buffers are allocated only while more
+ * connections than that are writing, and are dropped afterwards.
+ */
 const MAX_SLABS = 64
 
 export interface BufferUser {
@@ -28,7 +31,10 @@ export interface BufferUser {
 export class ReplyBufferPool {
   readonly #idle: ReplyWriter[] = []
   #slabs = 0
-  /** The connections from index `#sent` to `#queued` have replies to send. The array is reused. */
+  /**
+   * The queue of connections that have replies to send, from index `#sent` up to `#queued`. The
+   * array is reused to avoid allocations.
+   */
   readonly #queue: (BufferUser | null)[] = []
   #sent = 0
   #queued = 0
@@ -46,7 +52,10 @@ export class ReplyBufferPool {
     return writer
   }
 
-  /** Calls `sendReplies` at the end of this turn, or when all buffers are borrowed. */
+  /**
+   * Queues a connection, so that its `sendReplies` is called at the end of this event-loop turn, or
+   * earlier if the pool runs out of buffers.
+   */
   sendLater(user: BufferUser): void {
     this.#queue[this.#queued++] = user
     this.#sendSoon()

@@ -71,11 +71,15 @@ export interface RespServerOptions {
   readonly version: string
   /** Limit for open connections. Further ones get an error and are closed. */
   readonly maxClients: number
-  /** Connections without a command for this long are closed, except subscribers. 0: never. */
+  /**
+   * A connection is closed after this time without a command, unless it has subscriptions. 0
+   * disables the timeout.
+   */
   readonly idleTimeoutMs: number
   /**
-   * Limit for one command with its arguments, and for all commands of one transaction. It is raised
-   * to fit one key and one value of the maximum size.
+   * The size limit, in bytes, for one command with its arguments, and for all commands of one
+   * transaction. If it is too low for one key and one value of the maximum size, the server uses
+   * that size instead.
    */
   readonly maxRequestBytes: number
   readonly clientMemory: ClientMemory
@@ -86,7 +90,10 @@ export interface RespServerOptions {
   readonly clientIdBase?: number
   /** Whether the DEBUG command is enabled. */
   readonly debugCommands: boolean
-  /** The events that clients can subscribe to, as in Redis. Default: none. */
+  /**
+   * The initial value of `notify-keyspace-events`, which selects the keyspace notifications as in
+   * Redis. Default: none.
+   */
   readonly notifyKeyspaceEvents?: string
   /**
    * The log of slow and refused requests, which the protocol servers of a member share. Default: a
@@ -114,11 +121,15 @@ const TOO_MANY_CLIENTS = '-ERR max number of clients reached\r\n'
 const KEEP_ALIVE_DELAY_MS = 60_000
 /** Bytes that a command may need besides its key and value: its name, length lines and options. */
 const REQUEST_OVERHEAD_BYTES = 4096
-/** Connections are closed in this many steps, during the first half of the grace period. */
+/**
+ * A stopping server closes its connections in this many batches, spread over the first half of the
+ * grace period, so that the clients do not all reconnect at once.
+ */
 const CLOSE_STEPS = 10
 /**
- * A stopping server spares a connection for this long after a blocking pop. A queue worker needs
- * the connection to record the job that it has popped, or the job is lost.
+ * A stopping server keeps a connection open for this long after a blocking pop such as BLPOP. A job
+ * queue worker needs the connection to record the job that it has just popped, and the job would
+ * otherwise be lost.
  */
 const AFTER_POP_MS = 1000
 /** Initial size of the buffer for replies that are discarded. */
@@ -245,8 +256,8 @@ export class RespServer {
   }
 
   /**
-   * The context for Redis commands over HTTP, which share scripts, settings and statistics with
-   * RESP clients.
+   * The objects for executing commands. The HTTP server uses them too, so that Redis commands over
+   * HTTP and over RESP share scripts, settings and statistics.
    */
   get commands(): CommandContext {
     return this.#context
@@ -267,7 +278,10 @@ export class RespServer {
     return this.#listen(this.#clusterServer, host, port)
   }
 
-  /** Announces that `close` will be called in `drainMs`. */
+  /**
+   * Begins the shutdown: tells the clients that asked for maintenance notifications that their
+   * connections will be closed in `drainMs`.
+   */
   drain(drainMs: number): void {
     this.#closesAtMs = this.#options.clock.now() + drainMs
     for (const session of this.#sessions.values()) session.tellOfStop()
@@ -383,7 +397,8 @@ export class RespServer {
       counters: this.#counters,
       parserLimits: {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
-        // Allow half of the limit, because the buffer of a command can have twice its size.
+        // Limit a RESTORE payload to half of a connection's memory limit, because the parser's
+        // buffer can be twice as large as the command in it.
         maxPayloadBytes: Math.floor(clientMemory.limits.connectionBytes / 2) - maxKeyBytes - REQUEST_OVERHEAD_BYTES,
         maxRequestBytes: Math.max(maxRequestBytes, maxValueBytes + maxKeyBytes + REQUEST_OVERHEAD_BYTES),
       },
@@ -464,7 +479,7 @@ export class RespServer {
     })
   }
 
-  /** Counts the subscriptions of the connections that are not ended. O(connections). */
+  /** Returns the total number of subscriptions of all open connections. O(connections). */
   #subscriptionCount(): number {
     let count = 0
     for (const { ended, session } of this.#connections.values()) if (!ended) count += session.subscriptions
@@ -477,8 +492,9 @@ export class RespServer {
   }
 
   /**
-   * Closes up to `count` connections that have no command in progress, except workers that have
-   * just popped a job. `null` closes all of them, also those workers.
+   * Closes up to `count` connections that have no command in progress. It skips connections that
+   * have just popped an item with a blocking command. If `count` is `null`, there is no limit and
+   * these connections are closed too.
    */
   #closeQuietConnections(count: number | null): void {
     const nowMs = this.#options.clock.now()
@@ -530,8 +546,9 @@ export class RespServer {
 }
 
 /**
- * Whether a change of a key should wake blocked clients. XREADGROUP writes to the stream even if it
- * finds nothing, and that write must not trigger the next attempt.
+ * Whether a change of a key should wake the clients that are blocked on it. XREADGROUP writes to
+ * the stream even if it finds no entry. That write must not wake anyone, or a blocked XREADGROUP
+ * would keep waking itself.
  */
 function mayAddItems(event: KeyEvent): boolean {
   return event.cause === 'set' && event !== keyEvent(EventCode.StreamDelivery)

@@ -17,8 +17,8 @@ export interface BatchLimits {
 /** Parses commands other than plain GET and SET. */
 export interface OperationParser {
   /**
-   * Parses the command at `batch.buffer[at, to)` as request `i`. Returns the offset behind it, or
-   * -1 if it does not belong in the batch.
+   * Parses the command at `batch.buffer[at, to)` as request `i`. Returns the offset after the
+   * command, or -1 if it does not belong in the batch.
    */
   parse(batch: RequestBatch, at: number, to: number, i: number): number
 }
@@ -40,7 +40,10 @@ const T = 0x74
 const NAME_BYTES = 13
 /** The shortest argument is `$0` and an empty string, each with CR LF. */
 const LEAST_ARGUMENT_BYTES = 6
-/** A length with more digits ends the batch, and is left to `Parser`. */
+/**
+ * The batch parser handles lengths of at most this many digits. A longer one ends the batch, and
+ * its command is left to the general `Parser`.
+ */
 const MAX_DIGITS = 8
 
 /** Fills `batch` with the requests at the start of `buffer[from, to)`, at most as many as fit. */
@@ -78,8 +81,9 @@ export function parseBatch(
 }
 
 /**
- * Returns `TWO` for a GET, `THREE` for a SET (the number of arguments), 0 for anything else. At
- * least `NAME_BYTES` bytes must follow `at`.
+ * Recognizes the start of a plain GET or SET at offset `at`. Returns the command's number of
+ * arguments as an ASCII digit (`TWO` for GET, `THREE` for SET), or 0 for anything else. At least
+ * `NAME_BYTES` bytes must follow `at`.
  */
 function kindOf(buffer: Buffer, at: number): number {
   if (
@@ -102,8 +106,9 @@ function kindOf(buffer: Buffer, at: number): number {
 }
 
 /**
- * Records the position of the bulk string at `at`. Returns the offset behind it, or -1 if it is
- * incomplete, has an unusual length line or is longer than `most`.
+ * Parses the bulk string at offset `at`, and stores the bounds of its content in `starts[i]` and
+ * `ends[i]`. Returns the offset after the string, or -1 if the string is incomplete, has an unusual
+ * length line or is longer than `most` bytes.
  */
 export function argument(
   buffer: Buffer,

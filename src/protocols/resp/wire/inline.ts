@@ -24,7 +24,8 @@ const ESCAPES = new Map([
  * quote is not closed or not followed by a blank.
  */
 export function splitWords(line: Buffer, start: number, end: number, args: Arguments): boolean {
-  // A word is never longer than its quoted form.
+  // A buffer as long as the line is enough for all words, because removing quotes and escapes never
+  // makes a word longer.
   const words = Buffer.allocUnsafe(end - start)
   args.reset(words)
   let used = 0

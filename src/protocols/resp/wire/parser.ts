@@ -25,7 +25,10 @@ import { splitWords } from './inline.ts'
 export interface ParserLimits {
   /** Limit for one argument. */
   readonly maxBulkBytes: number
-  /** Limit for the payload of RESTORE, which is longer than its value. Default: `maxBulkBytes`. */
+  /**
+   * The size limit for the payload of RESTORE. It is separate because a dumped value is longer than
+   * the value itself. Default: `maxBulkBytes`.
+   */
   readonly maxPayloadBytes?: number
   /** Limit for a whole command. */
   readonly maxRequestBytes: number
@@ -40,7 +43,8 @@ export const MALFORMED = 2
 export const CROSS_PROTOCOL = 3
 
 /**
- * Limit for all arguments of a command that is skipped. It is the limit of Redis for one argument.
+ * The parser skips the bytes of an oversized command, up to this many. Beyond that, the command is
+ * a protocol error. The number is Redis's limit for one argument.
  */
 const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
 /** Limit for an inline command. */
@@ -52,7 +56,10 @@ const STAR = 0x2a
 const DOLLAR = 0x24
 const ZERO = 0x30
 const DASH = 0x2d
-/** Limit for the digits of a length. It is enough for every valid length, and exact in a double. */
+/**
+ * The maximum number of digits in a length line. It is enough for every valid length, and a double
+ * represents every such number exactly.
+ */
 const MAX_DIGITS = 15
 
 const INITIAL_CARRY_BYTES = 1024
@@ -63,13 +70,19 @@ const INVALID = -2
 const NEGATIVE = -1
 
 export class Parser {
-  /** The command that `next` found. The owner may replace the object between two calls. */
+  /**
+   * The arguments of the command that `next` has found. The caller may replace this object between
+   * two calls of `next`, in order to keep the old arguments.
+   */
   args = new Arguments()
   /** The text of the protocol error after `next` has returned `MALFORMED`. */
   error = ''
   /** Error reply if the command that `next` found is over a limit. `args` is empty then. */
   refusal: string | null = null
-  /** Number of commands read so far. It identifies an incomplete command. */
+  /**
+   * The number of commands read so far. While it does not change, the parser is still reading the
+   * same command.
+   */
   ended = 0
   readonly #limits: ParserLimits
   /**
@@ -81,24 +94,33 @@ export class Parser {
   #unreadEnd = 0
   /** True if `#input` is the parser's own buffer, to which further chunks can be appended. */
   #isCarried = false
-  /** Whether `#input` is borrowed and may be overwritten after the call. */
+  /**
+   * True if `#input` belongs to the caller of `push`, who may overwrite it later, so that bytes
+   * which are still needed must be copied first.
+   */
   #isBorrowed = false
   /** Whether `#input` returns to the buffer pool when it has been read. */
   #isPooled = false
   /**
-   * Start of the command found last, or of the current one. The bytes before it are no longer
-   * needed.
+   * The offset in `#input` of the oldest command whose bytes are still needed: the one that `next`
+   * found last, or else the one that is being parsed.
    */
   #commandStart = 0
-  /** Arguments of the current array that are still missing; -1 between commands. */
+  /**
+   * The number of arguments of the current command that have not been parsed yet. -1 between
+   * commands.
+   */
   #missingArguments = -1
-  /** Length of the next bulk string, including CR LF if it is skipped; -1 before its header. */
+  /**
+   * The length of the next bulk string, or -1 if its length line has not been read yet. For an
+   * argument that is being skipped, the length includes the final CR LF.
+   */
   #bulkBytes = -1
   /** Position up to which the current line was searched for its end. */
   #searchedTo = 0
   /** Length of all skipped arguments of the current command. */
   #skippedBytes = 0
-  /** Skipped bytes that have arrived. */
+  /** The bytes of the current oversized command that have already arrived and were discarded. */
   #droppedBytes = 0
 
   constructor(limits: ParserLimits) {
@@ -147,7 +169,10 @@ export class Parser {
     else this.#carry(piece, piece.length)
   }
 
-  /** Keeps the bytes of the command found last valid for as long as something refers to them. */
+  /**
+   * Keeps the parser from reusing the bytes of the command that `next` found last, so that its
+   * arguments stay valid after parsing continues.
+   */
   own(): void {
     const input = this.#input
     // Copy a short command out of a pooled buffer, so that the buffer can return to the pool
@@ -159,7 +184,10 @@ export class Parser {
     this.#isPooled = false
   }
 
-  /** Copies unread input and the command found last, if they are in a borrowed piece. */
+  /**
+   * Makes the parser independent of the chunk that was passed to `push`, so that the caller may
+   * overwrite it. Unread input and the last command are copied if they are still in that chunk.
+   */
   detach(): void {
     if (this.#isBorrowed) this.#copyRest()
   }
@@ -192,7 +220,7 @@ export class Parser {
     return batch.count
   }
 
-  /** Removes the executed requests of a batch, which end at `end`. */
+  /** Consumes the input up to offset `end`, after the requests of a batch have been executed. */
   passed(end: number): void {
     this.#position = end
     this.#ended()
@@ -226,7 +254,10 @@ export class Parser {
     return this.#ended()
   }
 
-  /** Discards all input. Its buffer is not reused, because a command may be running. */
+  /**
+   * Discards all input. The input buffer is not returned to the pool, because a command in progress
+   * may still use it.
+   */
   clear(): void {
     this.#drop()
     this.#missingArguments = -1
@@ -245,8 +276,8 @@ export class Parser {
   }
 
   /**
-   * Reads the first line of a command. After `COMMAND`, `#missingArguments` has the number of
-   * arguments of an array, or -1 for a complete inline command.
+   * Reads the first line of a command. If the result is `COMMAND`, `#missingArguments` is set to
+   * the number of arguments that follow, or stays -1 if the line was a complete inline command.
    */
   #commandHeader(): number {
     for (;;) {
@@ -293,7 +324,7 @@ export class Parser {
     }
     this.#bulkBytes = length
     if (this.refusal === null) return COMMAND
-    // CR LF is skipped too.
+    // The argument is skipped, so its final CR LF must be skipped too.
     this.#bulkBytes += 2
     this.#skippedBytes += length
     return this.#skippedBytes > MAX_SKIPPED_BYTES ? this.#fail('invalid bulk length') : COMMAND
@@ -317,7 +348,10 @@ export class Parser {
     this.args.reset(NO_BYTES)
   }
 
-  /** Skips the bytes of an argument that have arrived. Returns true at its end. */
+  /**
+   * Discards as much of an oversized argument as has arrived. Returns true once the whole argument
+   * has been discarded.
+   */
   #skip(): boolean {
     const left = this.#bulkBytes - (this.#unreadEnd - this.#position)
     this.#droppedBytes += Math.min(this.#bulkBytes, this.#unreadEnd - this.#position)
@@ -416,8 +450,9 @@ export class Parser {
       const needed = held + length
       let capacity = INITIAL_CARRY_BYTES
       while (capacity < needed) capacity *= 2
-      // The capacity at least doubles, so that a command is copied only a few times. Lengths were
-      // checked before, so it stays below twice the limit.
+      // Grow the buffer to at least twice its size, so that a long command is copied only a few
+      // times. The command's lengths were checked before, so the buffer stays below twice the size
+      // limit of a request.
       const grown = allocate(capacity)
       this.#input.copy(grown, 0, this.#unreadStart, this.#unreadEnd)
       if (this.#missingArguments >= 0) this.args.rebase(grown, this.#unreadStart)
@@ -437,8 +472,8 @@ export class Parser {
 }
 
 /**
- * Allocates an input buffer. A small one avoids Node's shared pool, so that an idle connection does
- * not keep a whole slab of it alive.
+ * Allocates an input buffer. A small buffer is not taken from Node's shared `Buffer` pool, because
+ * an idle connection would then keep a whole slab of that pool in memory.
  */
 function allocate(bytes: number): Buffer {
   return bytes < MIN_POOLED_BYTES ? Buffer.allocUnsafeSlow(bytes) : buffers.take(bytes)
