@@ -46,8 +46,8 @@ export class AdminServer {
   readonly #guard = new RequestGuard()
   readonly #pages: ReadonlyMap<string, (connection: HttpConnection) => void>
   /**
-   * The metrics text that all requests in one turn of the event loop share, because collecting the
-   * metrics takes some milliseconds.
+   * The metrics text of the current event-loop turn. All requests in that turn share it, because
+   * collecting the metrics takes several milliseconds.
    */
   #metricsText: Promise<string> | null = null
 
@@ -62,7 +62,8 @@ export class AdminServer {
     ])
     this.#listener = new HttpListener({
       ...options,
-      // The number of connections has no limit, because a refused probe could restart the pod.
+      // Do not limit the number of connections: if the liveness probe were refused, Kubernetes
+      // would restart the pod.
       maxClients: Number.POSITIVE_INFINITY,
       maxHeadBytes: MAX_HEAD_BYTES,
       idleTimeoutMs: IDLE_TIMEOUT_MS,

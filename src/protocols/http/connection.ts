@@ -42,8 +42,9 @@ export interface ConnectionContext {
   readonly idleTimeoutMs: number
   readonly counters: { malformedTotal: number }
   /**
-   * Returns the request handler for a new connection. The handler is called for the head of each
-   * request, and must respond exactly once, now or later. If it throws, the connection is closed.
+   * Returns the request handler for a new connection. The handler is called when the headers of a
+   * request have arrived, and must respond exactly once, now or later. If the handler throws, the
+   * connection is closed.
    */
   readonly handlerOf: (connection: HttpConnection) => () => void
   /**
@@ -88,9 +89,15 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   requests = 0
   /** Called if the connection closes before the current response has ended. */
   onAbort: (() => void) | null = null
-  /** Called when `gone` or `isClosed` has become true. */
+  /**
+   * Called when the client has closed its side of the connection, or when the connection is closed
+   * completely.
+   */
   onGone: () => void = () => {}
-  /** The bytes that the handler holds for the current request and for its response. */
+  /**
+   * The bytes of memory that the request handler holds for the current request, and for its
+   * response. They are charged to this connection.
+   */
   heldInputBytes = 0
   heldOutputBytes = 0
   /**
@@ -121,7 +128,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
    */
   #stream: 'chunked' | 'plain' | 'omitted' | null = null
   #working = false
-  /** True while `#work` is scheduled to continue after other connections have been served. */
+  /**
+   * True while the connection has used up its time slice, and waits for other connections to be
+   * served before it continues.
+   */
   #yielded = false
   /**
    * True if the last read filled the read buffer, so that another read may follow in the same turn
@@ -137,7 +147,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   #activeMs: number
   #requestSinceMs = 0
   /**
-   * The total of bytes sent at the last `check`. If the total grows, the client is still reading.
+   * The total bytes that the socket had sent at the last timeout check. If the total has grown by
+   * the next check, the client is still reading.
    */
   #sentBytes = 0
 
@@ -210,8 +221,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Sends a response. `type` is `null` for a response without content. The content is a copy of
-   * `body`, with `quote` before and after it.
+   * Sends a response. `type` is `null` for a response without content. `body` is copied. `quote` is
+   * written before and after it, which turns a plain string into JSON without another copy.
    */
   respond(status: number, type: string | null, body: Buffer, quote: string = ''): void {
     if (this.#state !== 'serving' || this.#stream !== null) return
@@ -257,7 +268,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#proceed()
   }
 
-  /** Ends a stream. The trailer is omitted if the response has no chunks. */
+  /** Ends a streamed response. The trailer is only sent if the response uses chunked encoding. */
   endStream(trailer?: readonly [name: string, value: string]): void {
     if (this.#stream === null) return
     if (this.#stream === 'chunked') {
@@ -289,7 +300,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
 
   /**
    * Ends the current request if its user has lost a permission. A request that is already executing
-   * may have had an effect, so its connection is closed without an error response.
+   * may have changed data, and an error response would wrongly suggest that it has not, so its
+   * connection is just closed.
    */
   renewUser(): void {
     const loss = this.#state === 'body' || this.#state === 'serving' ? this.lossOfRights() : null
@@ -321,7 +333,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     // Bytes that must queue behind an earlier write are copied, so that the shared response buffer
     // can be reused. Over TLS, every write is asynchronous and needs the copy.
     const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)
-    // The write has no callback, because Node would schedule a `process.nextTick` for each one.
+    // Pass no callback with the data, because Node would schedule a `process.nextTick` for every
+    // such write, even one that completes at once.
     socket.write(isCopied ? Buffer.from(bytes) : bytes)
     if (socket.writableLength === 0) return true
     this.#context.clock.soon(() => this.#settle())
@@ -388,7 +401,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     return state === 'head' ? this.outputBytes < MAX_UNSENT_BYTES : state === 'body' || state === 'discarding'
   }
 
-  /** Parses input and serves requests, until one has to wait or the time slice is over. */
+  /**
+   * Parses input and serves requests, until a request has to wait or the connection has used up its
+   * time slice.
+   */
   #work(): void {
     this.#working = true
     try {
@@ -450,8 +466,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   /** Returns the head of the response, and decides whether the connection stays open after it. */
   #head(status: number, lines: string): string {
     const { state, endings } = this.#context
-    // The connection closes if the listener drains, or if the client still waits for `100
-    // Continue`: its next bytes could then be either the body or a new request.
+    // Close the connection after this response if the server is draining. Also close it if the
+    // client is still waiting for `100 Continue`, because its next bytes could be either the body
+    // or a new request.
     if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
     const head = statusLine(status) + this.#headers + lines + endings.get(this.request.keepAlive)
     this.#headers = ''
@@ -530,8 +547,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Reports the memory of this connection to its account, which closes the connection if it is over
-   * a limit.
+   * Reports the connection's current input and output bytes to `ClientMemory`, which may close the
+   * connection if a limit is exceeded.
    */
   reportMemory(): void {
     if (this.account.isClosed) return
@@ -552,8 +569,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Pauses reading while too much input waits for this member (backpressure). Unread responses are
-   * no reason to pause: a client that writes its whole pipeline before it reads would deadlock.
+   * Pauses reading while this member has too much unprocessed input from the client (backpressure).
+   * Unread responses must not pause reading: a client that writes its whole pipeline before it
+   * reads any response would deadlock.
    */
   #updateReading(): void {
     const isBehind = this.#inputBytes > MAX_WAITING_INPUT_BYTES && (this.#yielded || this.outputBytes === 0)

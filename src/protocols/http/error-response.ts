@@ -31,8 +31,8 @@ export function errorBody(error: CacheError): Buffer {
 }
 
 /**
- * Returns the error body for the routes of Redis commands, whose clients expect the text of a Redis
- * error.
+ * Returns the JSON body of an error for the routes that execute Redis commands, whose clients
+ * expect the text of a Redis error.
  */
 export function commandErrorBody({ row, message }: CacheError): Buffer {
   return Buffer.from(JSON.stringify({ error: `${row.resp} ${message}` }))

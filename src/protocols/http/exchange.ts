@@ -87,7 +87,10 @@ export class Exchange implements Requester {
   #route: ServedRoute | null = null
   #query: Query | null = null
   #cache: UserCache | null = null
-  /** The result of the login (user and permissions) for which `#cache` was created. */
+  /**
+   * The login result (user and permissions) for which the permission-checking wrapper of the cache,
+   * `#cache`, was created.
+   */
   #grant: Grant | null = null
   #usesCache = false
 
@@ -184,17 +187,18 @@ export class Exchange implements Requester {
   }
 
   /**
-   * The connection, for a route that reports its own memory. The route must still respond through
-   * the exchange.
+   * The underlying connection, for a route that reports its own memory use. Such a route must still
+   * send its response through the exchange.
    */
   get connection(): HttpConnection {
     return this.#connection
   }
 
   /**
-   * The user for Redis commands. Without configured users, only clients on this machine may
-   * administrate. A request whose `Host` is a public name counts as remote, because it may come
-   * from a proxy or a web page on this machine.
+   * The user whose permissions apply to Redis commands. If no users are configured, only clients on
+   * this machine may run administrative commands. A request whose `Host` is a public name counts as
+   * remote even if it comes from this machine, because a local proxy or a web page may have sent
+   * it.
    */
   get commandUser(): User {
     const { access } = this.context
@@ -210,7 +214,10 @@ export class Exchange implements Requester {
     return this.#connection.gone
   }
 
-  /** The share of this request in the memory of all clients. It is released with the response. */
+  /**
+   * The reservation of client memory for this request. It is released when the response has been
+   * sent.
+   */
   get room(): Room {
     return this.#connection.room
   }
@@ -331,8 +338,8 @@ export class Exchange implements Requester {
     const { durationMs } = this.#timing.update()
     counters.count(route, status, durationMs / 1000)
     const key = this.#cache?.firstKey ?? null
-    // The reference to the key is cleared, because the key can be a view of the request body, which
-    // an idle connection must not keep in memory.
+    // Drop the reference to the request's first key. The key can be a view of the request body,
+    // which would then stay in memory while the connection is idle.
     if (this.#cache !== null) this.#cache.firstKey = null
     // The slow log and traces omit requests that do not use the cache, such as probes. They also
     // omit `/top`, which would fill the slow log that it shows.
@@ -348,7 +355,8 @@ export class Exchange implements Requester {
       status,
       headers: { traceparent, tracestate: request.header('tracestate') },
     }
-    // Commands have their own entries in the slow log.
+    // Do not add a request with Redis commands to the slow log, because each of its commands gets
+    // its own entry there. Only trace it.
     if (this.#hasCommands) requests.trace(finished)
     else requests.add(finished)
   }

@@ -61,11 +61,11 @@ export interface HttpServerOptions {
 }
 
 /**
- * The space in a request head for everything but the key: the headers and the rest of the request
- * line.
+ * The bytes that a request head may use in addition to the key, for the headers and the rest of the
+ * request line.
  */
 const HEADER_BYTES = 16 * 1024
-/** Maximum length of a percent-encoded byte. */
+/** Percent-encoding turns one byte of a key into at most this many bytes. */
 const PERCENT_ENCODED_BYTES = 3
 /** Paths of metrics and probes that are often requested on the client port by mistake. */
 const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
@@ -119,7 +119,7 @@ export class HttpServer {
     return { ...this.#counters.stats(), ...this.#listener.stats() }
   }
 
-  /** Size of the responses that clients have not read. O(connections). */
+  /** The total bytes of responses that clients have not read yet. O(connections). */
   get outputBytes(): number {
     return this.#listener.outputBytes
   }

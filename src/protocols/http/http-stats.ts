@@ -53,7 +53,9 @@ export interface HttpStats {
   readonly requestsTotal: Readonly<Record<HttpRoute, Readonly<Record<StatusClass, number>>>>
   /** Requests that were not valid HTTP or did not arrive in time. */
   readonly malformedTotal: number
-  /** Responses that were aborted after their first byte because the scan failed. */
+  /**
+   * The number of streamed responses that were aborted midway because the scan of the keys failed.
+   */
   readonly brokenStreamsTotal: number
   readonly connections: number
   /** Connections rejected because of `maxClients`. */

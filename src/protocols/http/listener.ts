@@ -28,12 +28,13 @@ export interface ListenerOptions
 }
 
 /**
- * How often the timeouts of all connections are checked, unless a quarter of the idle timeout is
- * shorter.
+ * The interval at which the timeouts of all connections are checked. If a quarter of the idle
+ * timeout is shorter, that is used instead.
  */
 const CHECK_MS = 1000
 /**
- * How long idle connections stay open after `close()`, because a request may already be on its way.
+ * How long idle connections stay open after the listener's `close()`, because a client may already
+ * have sent a request that has not arrived yet.
  */
 const LAST_REQUESTS_MS = 500
 /** How often a closing listener looks for connections that have become idle, to close them. */
@@ -110,7 +111,7 @@ export class HttpListener {
     return { connections: this.#connections.size, ...this.#counters }
   }
 
-  /** Size of the responses that clients have not read. O(connections). */
+  /** The total bytes of responses that clients have not read yet. O(connections). */
   get outputBytes(): number {
     let sum = 0
     for (const { outputBytes } of this.#connections) sum += outputBytes

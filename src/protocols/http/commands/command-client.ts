@@ -27,7 +27,7 @@ import { CommandReader } from './command-reader.ts'
 import { CommandResponse, type RequestKind } from './command-response.ts'
 import { connectionRefusalOf } from './connection-commands.ts'
 
-/** The settings of one HTTP request, which apply to all its commands. */
+/** The settings of an HTTP request, which apply to all Redis commands in it. */
 export interface RequestSettings {
   readonly user: User
   readonly database: number
@@ -59,11 +59,17 @@ export class CommandClient implements Output {
   readonly #response: CommandResponse
   readonly #timeSlice: TimeSlice
   #state: State = 'idle'
-  /** True if the current command of `source` has been read, but could not begin yet. */
+  /**
+   * True if a command has been parsed from the body, but could not be started yet and must be
+   * retried.
+   */
   #commandWaiting = false
   #working = false
   #scheduled = false
-  /** True if the time slice is over. Execution continues in the next event-loop turn. */
+  /**
+   * True if the client has used up its time slice, so that its commands continue in the next
+   * event-loop turn.
+   */
   #yielded = false
 
   constructor(context: CommandContext, exchange: Exchange) {
@@ -148,7 +154,9 @@ export class CommandClient implements Output {
     return this.#state !== 'idle' && this.#state !== 'closed'
   }
 
-  /** Executes as many commands as possible, and sends the replies that are ready. */
+  /**
+   * Executes as many commands of the request as possible now, and sends the replies that are ready.
+   */
   readonly #work = (): void => {
     if (this.#working || !this.#isServing) return
     const { commandStats, server } = this.#context
@@ -171,8 +179,8 @@ export class CommandClient implements Output {
   #execute(): void {
     while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
       if (!this.#step()) {
-        // If no command is in progress, the command waits for CLIENT PAUSE or a subscriber
-        // handover.
+        // The command could not start. If no other command is in progress, a server-wide pause such
+        // as CLIENT PAUSE is the reason, so register to be resumed when it ends.
         if (this.#dispatcher.idle) this.#context.paused.add(this)
         return
       }
@@ -182,7 +190,8 @@ export class CommandClient implements Output {
   }
 
   /**
-   * Whether a further command has to begin. Advances `#state` after the last command of the body.
+   * Whether the request has another command to start. After the last command of the body, this
+   * advances the state: to EXEC for a transaction, otherwise to sending the replies.
    */
   #hasCommand(): boolean {
     if (this.source.remaining === 0 && !this.#commandWaiting) {
@@ -257,8 +266,8 @@ export class CommandClient implements Output {
   }
 
   /**
-   * Handles the end of the client's input or of its connection. A client that has only half-closed
-   * the connection still gets its response.
+   * Handles the end of the client's input. If the client has only half-closed the connection, it
+   * still gets its response.
    */
   #onGone(): void {
     this.#session.gone = true

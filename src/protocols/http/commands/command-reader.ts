@@ -17,11 +17,17 @@ const FIRST_OF_NULL = 0x6e
 const NO_INPUT = new JsonScanner(NO_BYTES)
 
 export class CommandReader {
-  /** The command that `next` has read. The caller may replace the object between two calls. */
+  /**
+   * The arguments of the command that `next` has read last. The caller may replace this object
+   * between two calls of `next`, in order to keep the old arguments.
+   */
   args = new Arguments()
-  /** The error reply if the command in `args` must not be executed. */
+  /**
+   * The error reply for the command that `next` has read last, if that command is invalid and must
+   * not be executed.
+   */
   refusal: string | null = null
-  /** The number of commands that `next` has not read yet. */
+  /** The number of commands in the body that have not been read yet. */
   remaining = 0
   readonly #maxArgumentBytes: number
   #body = NO_BYTES
@@ -70,7 +76,10 @@ export class CommandReader {
     scanner.take(COMMA)
   }
 
-  /** Copies the current command, because the body is reused after the response. */
+  /**
+   * Copies the arguments of the current command out of the request body, because the body's buffer
+   * is reused after the response.
+   */
   own(): void {
     const { args } = this
     if (args.buffer !== this.#body || args.count === 0) return
@@ -78,7 +87,10 @@ export class CommandReader {
     args.rebase(Buffer.from(this.#body.subarray(start, args.end(args.count - 1))), start)
   }
 
-  /** Adds the next JSON value to `args`. Returns an error reply if it cannot be an argument. */
+  /**
+   * Reads the next JSON value as an argument of the command. Returns an error reply if the value is
+   * not a valid argument, otherwise `null`.
+   */
   #readArgument(): string | null {
     const scanner = this.#scanner
     const first = scanner.peek()
@@ -103,7 +115,7 @@ export class CommandReader {
   }
 }
 
-/** Checks the syntax of a body, and returns the number of its commands. */
+/** Checks the JSON syntax of a request body, and returns the number of commands in it. */
 function countCommands(scanner: JsonScanner, isList: boolean): number {
   let count = 0
   if (isList) scanner.expect(OPEN_BRACKET, 'an array of commands')

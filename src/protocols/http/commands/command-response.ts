@@ -14,19 +14,25 @@ import { JSON_TYPE } from '../request/media-type.ts'
 import { failureStatusOf } from './failure-status.ts'
 import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
 
-/** What a request contains. */
+/** Whether an HTTP request has a single command, a pipeline of commands, or a transaction. */
 export type RequestKind = 'command' | 'pipeline' | 'transaction'
 
-/** A part of a streamed response ends with the value or piece that reaches this size. */
+/**
+ * A long response is streamed in parts. A part ends after the first value with which it reaches
+ * this size.
+ */
 const PART_BYTES = SMALL_RESULT_BYTES
 const SLAB_BYTES = 1024
-/** An idle connection keeps no larger buffer. */
+/**
+ * A reply buffer that has grown beyond this size is freed after the response, so that idle
+ * connections use little memory.
+ */
 const MAX_KEPT_BYTES = 4096
 const LF = 0x0a
 
 /**
- * The JSON of one part. All responses share this writer, because a part is encoded and sent within
- * one call.
+ * The buffer in which the next part of a response is encoded. All responses can share it, because
+ * it is filled and sent within one call.
  */
 const part = new ByteWriter()
 
@@ -38,15 +44,18 @@ export class CommandResponse implements ReplySink {
   readonly #proceed: () => void
   readonly #encoder = new ReplyEncoder()
   #replies = new ByteWriter()
-  /** The replies before this position have been sent. */
+  /** The offset in the buffer of RESP replies up to which they have been sent to the client. */
   #sentTo = 0
   #kind: RequestKind = 'command'
   #isBase64 = false
   #stream: ResponseStream | null = null
-  /** True until the socket has accepted the last part. */
+  /** True while the socket has not yet accepted the part of the response that was sent last. */
   #isSending = false
 
-  /** `proceed` is called when `send` can continue. */
+  /**
+   * `proceed` is called when the socket has accepted a part of the response, so that the caller can
+   * go on executing commands and call `send` again.
+   */
   constructor(exchange: Exchange, session: Session, proceed: () => void) {
     this.#exchange = exchange
     this.#session = session
@@ -59,12 +68,15 @@ export class CommandResponse implements ReplySink {
     this.#isBase64 = isBase64
   }
 
-  /** The bytes of the buffered replies. */
+  /** The size of the buffered replies, in bytes. */
   get bytes(): number {
     return this.#replies.length + this.writer.length
   }
 
-  /** True if no command may begin until the client has read more (backpressure). */
+  /**
+   * True if no further command may start until the client has read more of the response
+   * (backpressure).
+   */
   get isFull(): boolean {
     return this.#isSending || this.bytes >= PART_BYTES
   }
@@ -74,7 +86,10 @@ export class CommandResponse implements ReplySink {
     return true
   }
 
-  /** Removes the only reply unless it is an error. Returns whether it was removed. */
+  /**
+   * Discards the single buffered reply, such as the OK of MULTI or QUEUED, unless it is an error.
+   * Returns whether the reply was discarded.
+   */
   dropSuccess(): boolean {
     this.writer.flush()
     if (isErrorReply(this.#replies.buffer)) return false
@@ -83,8 +98,8 @@ export class CommandResponse implements ReplySink {
   }
 
   /**
-   * Sends the next part if one is due. `hasAllReplies`: no command remains. Returns true if the
-   * response has ended.
+   * Sends the next part of the response, if enough replies are buffered for a part or if
+   * `hasAllReplies` says that no command remains. Returns true if the response is complete.
    */
   send(hasAllReplies: boolean): boolean {
     if (this.#isSending || !(hasAllReplies || this.isFull)) return false
@@ -105,12 +120,16 @@ export class CommandResponse implements ReplySink {
     return isLast
   }
 
-  /** Opens the encoder for the first part of the response, and returns the HTTP status. */
+  /**
+   * Prepares the encoding of the response, and returns its HTTP status: 400 if a single command or
+   * a transaction has failed, otherwise 200.
+   */
   #begin(): number {
     const { buffer } = this.#replies
     const hasFailed = this.#kind !== 'pipeline' && isErrorReply(buffer)
     this.#encoder.open(this.#kind !== 'command' && !hasFailed, this.#isBase64)
-    // Skip the array header of the reply to EXEC, because its elements are the replies to send.
+    // Skip the array header of the reply to EXEC, because each of its elements becomes one result
+    // in the response.
     if (this.#kind === 'transaction' && !hasFailed) this.#sentTo = buffer.indexOf(LF) + 1
     if (!hasFailed) return 200
     // A script may have written before its error, so a proxy must not repeat the request.
@@ -121,8 +140,8 @@ export class CommandResponse implements ReplySink {
     const exchange = this.#exchange
     const { connection } = exchange
     connection.heldOutputBytes = this.#replies.length
-    // Memory was reserved for the replies in RESP. Count their longer JSON as reserved too, so that
-    // it is no reason to close the connection.
+    // Memory was reserved for the replies in RESP, but their JSON form is longer. Add it to the
+    // reservation, so that the connection is not closed for exceeding its memory limit.
     if (part.length > SMALL_RESULT_BYTES) connection.room.collected(part.length)
     if (isLast && this.#stream === null) {
       exchange.send(status, JSON_TYPE, part.view())

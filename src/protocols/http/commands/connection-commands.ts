@@ -8,7 +8,10 @@ import type { ResolvedCommand } from '../../commands/table/command-table.ts'
 
 const USE_RESP = 'use the Redis protocol'
 
-/** What to do instead, by the name of the command. */
+/**
+ * For each command that is refused over HTTP, the advice in the error message on what to do
+ * instead.
+ */
 const ADVICE: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'send the header Authorization': 'auth',
@@ -30,8 +33,8 @@ export function connectionRefusalOf(command: ResolvedCommand, args: Arguments): 
 }
 
 /**
- * Whether a command would block. XREAD and XREADGROUP block only with the option BLOCK. Invalid
- * arguments count as not blocking, so that they get their usual error.
+ * Whether this call of a command would block. XREAD and XREADGROUP block only with the option
+ * BLOCK. Invalid arguments count as not blocking, so that the command reports its usual error.
  */
 function blocks(command: ResolvedCommand, args: Arguments): boolean {
   const { action, row } = command

@@ -41,11 +41,17 @@ export class ReplyEncoder {
   #isList = false
   #isBase64 = false
   #hasBegun = false
-  /** For each open array, the outermost first: the number of its missing elements. */
+  /**
+   * For each array that is being encoded, the number of its elements that are still to come. The
+   * outermost array is first.
+   */
   readonly #missing: number[] = []
   #longString: LongString | null = null
 
-  /** `isList`: the response is an array of replies. `isBase64`: strings are encoded in base64. */
+  /**
+   * Begins a response. If `isList` is true, the response is an array of replies. If `isBase64` is
+   * true, strings are encoded in base64.
+   */
   open(isList: boolean, isBase64: boolean): void {
     this.#isList = isList
     this.#isBase64 = isBase64
@@ -53,8 +59,9 @@ export class ReplyEncoder {
   }
 
   /**
-   * Encodes `replies[at, end)`, which ends with a complete reply. Stops early once `out` has
-   * `enoughBytes`. Returns the position at which to continue.
+   * Converts the RESP replies in `replies[at, end)` to JSON and appends it to `out`. The range must
+   * end with a complete reply. Stops early once `out` has `enoughBytes` bytes, and returns the
+   * offset in `replies` at which to continue.
    */
   encode(replies: Buffer, at: number, end: number, out: ByteWriter, enoughBytes: number): number {
     while (at < end && out.length < enoughBytes) {
@@ -94,7 +101,8 @@ export class ReplyEncoder {
     } else if (type === COLON) {
       out.raw(replies, start, lineEnd)
     } else if (type === PLUS) {
-      // Clients do not decode the result "OK", but some decode every string in an array.
+      // Send a top-level OK without base64, because Upstash clients do not decode it. An OK inside
+      // an array is encoded like any other string, because some clients decode every string there.
       if (!isNested && OK.compare(replies, start, lineEnd) === 0) out.u8(QUOTE).raw(OK).u8(QUOTE)
       else return this.#encodeString(replies, start, lineEnd, out)
     } else if (type !== DOLLAR && type !== STAR) {
@@ -143,7 +151,10 @@ export class ReplyEncoder {
     return end + 2
   }
 
-  /** Closes the arrays that the last value has completed, and the reply after the outermost one. */
+  /**
+   * Writes what follows a JSON value: the closing bracket of each array that the value completes,
+   * and then a comma if more elements follow, or else the end of the reply object.
+   */
   #endValue(out: ByteWriter): void {
     const missing = this.#missing
     for (let left = missing.pop(); left !== undefined; left = missing.pop()) {

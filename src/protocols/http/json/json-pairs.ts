@@ -26,8 +26,8 @@ import {
 export const MAX_PAIRS = 100_000
 
 /**
- * Bytes of heap that a parsed pair uses during its request. That is many times the text of the
- * smallest pair.
+ * The memory, in bytes, that one parsed key-value pair uses while its request runs. That is many
+ * times the size of a short pair in the JSON body.
  */
 const PAIR_BYTES = 450
 
@@ -45,8 +45,8 @@ const SLICE_PAIRS = 500
 const SLICE_BYTES = 64 * 1024
 
 /**
- * Parses the key-value pairs of one request body, one slice for each call of `read`. Must not be
- * used after an error.
+ * Parses the key-value pairs of one request body, a limited number in each call of `read`. The
+ * reader must not be used after an error.
  */
 export class PairReader {
   readonly #body: Buffer
@@ -56,8 +56,8 @@ export class PairReader {
   readonly #requester: Requester | null
   readonly #scanner: JsonScanner
   /**
-   * The index of each key in `requests`, to find duplicate keys. The map is created only for the
-   * second pair.
+   * The index of each key in `requests`, to find duplicate keys. The map is only created when a
+   * second pair is found, so that a body with one pair needs none.
    */
   #indexes: Map<string, number> | null = null
   #begun = false
@@ -68,8 +68,8 @@ export class PairReader {
   readonly requests: SetRequest[] = []
 
   /**
-   * `ttlMs`, `ack` and `requester` apply to each pair. Throws `CacheError` if the body is not
-   * UTF-8.
+   * Creates a reader for `body`. `ttlMs`, `ack` and `requester` apply to each pair. Throws
+   * `CacheError` if the body is not UTF-8.
    */
   constructor(
     body: Buffer,
@@ -87,7 +87,10 @@ export class PairReader {
     this.#scanner = new JsonScanner(body)
   }
 
-  /** Upper bound for the memory of the pairs that have not been read. O(pairs). */
+  /**
+   * An upper bound for the memory that the remaining pairs of the body will need once they are
+   * parsed. It counts the remaining colons, so it takes O(pairs).
+   */
   get unreadPairBytes(): number {
     const body = this.#body
     let pairs = 0
@@ -97,8 +100,8 @@ export class PairReader {
   }
 
   /**
-   * Reads the next slice. Returns true at the end of the body. Throws `CacheError` if the body is
-   * not JSON or exceeds a limit.
+   * Parses the next few hundred pairs. Returns true at the end of the body. Throws `CacheError` if
+   * the body is not JSON or exceeds a limit.
    */
   read(): boolean {
     const scanner = this.#scanner
@@ -248,8 +251,8 @@ function decodeObject(body: Buffer, start: number, end: number): Buffer | null {
 }
 
 /**
- * Whether the string that the scanner has just read is `$base64`. A string is not decoded if it is
- * too long for that, even with 6 bytes for each escaped character.
+ * Whether the string that the scanner has just read is `$base64`. To avoid decoding long strings,
+ * the length is checked first: an escaped character takes at most 6 bytes.
  */
 function isBase64Name(scanner: JsonScanner): boolean {
   return scanner.stringEnd - scanner.stringStart <= BASE64_NAME.length * 6 && scanner.text().equals(BASE64_NAME)

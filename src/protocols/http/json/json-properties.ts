@@ -56,8 +56,9 @@ export function readText(scanner: JsonScanner, name: string): Buffer {
 }
 
 /**
- * Reads a property name, and throws if the schema does not list it. A name is not decoded if it is
- * too long to be a known one, even with 6 bytes for each escaped character.
+ * Reads a property name, and throws if the schema does not list it. A name that is too long to be a
+ * known one is rejected without being decoded. The length check allows 6 bytes for each character,
+ * which is the size of an escape sequence.
  */
 function readName(scanner: JsonScanner, { properties }: ObjectSchema): string {
   scanner.string('a member name')

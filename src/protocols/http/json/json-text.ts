@@ -20,8 +20,9 @@ const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_,
 )
 
 /**
- * `isPlainString` copies long strings block by block into this constant array. V8 compiles a loop
- * over a constant array without bounds checks, which saves more time than the copy costs.
+ * A fixed buffer into which long strings are copied, block by block, to be scanned for bytes that
+ * need escaping. V8 compiles a loop over a constant array without bounds checks, which saves more
+ * time than the copy costs.
  */
 const BLOCK_BYTES = 16 * 1024
 const BLOCK_WORDS = new Int32Array(BLOCK_BYTES / 4)
@@ -39,7 +40,8 @@ export function valueAsJson(entry: Entry): Buffer {
 }
 
 /**
- * Whether a value is an ASCII string that needs no escaping, so that quotes around it make it JSON.
+ * Whether a value is an ASCII string that needs no escaping, so that it becomes valid JSON just by
+ * adding quotes.
  */
 export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boolean {
   return kind !== ValueKind.Json && isPlain(value, valueStart, valueEnd)

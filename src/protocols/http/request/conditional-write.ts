@@ -14,8 +14,8 @@ import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
 /**
- * A conditional write fails with `try_again` if other clients have changed the key during this many
- * attempts in a row.
+ * A conditional write is attempted at most this many times. If another client changes the key
+ * during each attempt, the request fails with `try_again`.
  */
 const MAX_ATTEMPTS = 10
 
@@ -75,8 +75,8 @@ function newTag({ code }: Operation, outcome: Outcome): string | null {
 }
 
 /**
- * Whether an operation that wrote nothing still counts as a success, because it was to remove the
- * TTL of an entry that has none.
+ * Whether the operation was to remove the TTL of an entry that has no TTL. Such an operation writes
+ * nothing, but counts as a success.
  */
 function hadNoExpiryToRemove({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
   if (code !== Op.Expire || expiry !== ExpiryMode.None) return false

@@ -42,7 +42,8 @@ export function parseEntityTags(header: string, text: string): EntityTags {
         `${header} must be * or a list of entity tags such as "1732176000000-0-node"`,
       )
     const tag = match[1] as string
-    // The tag is also kept as it is, because the name of a member can end like an encoding.
+    // Accept the tag both with and without a suffix such as `-gzip`. A proxy may have appended the
+    // suffix, but it could also be the end of the member name that is part of the tag.
     tags.add(tag).add(tag.replace(ENCODING_SUFFIX, '"'))
     end = match[2] as string
   }
@@ -55,7 +56,10 @@ export interface Preconditions {
   readonly ifNoneMatch: EntityTags | null
 }
 
-/** `current` is the tag of the stored value, or `null` if the key does not exist. */
+/**
+ * Whether the request's `If-Match` header, if it has one, is satisfied. `current` is the entity tag
+ * of the stored value, or `null` if the key does not exist.
+ */
 export function meetsIfMatch({ ifMatch }: Preconditions, current: string | null): boolean {
   return ifMatch === null || matches(ifMatch, current)
 }

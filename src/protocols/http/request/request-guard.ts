@@ -9,10 +9,11 @@
  * (section 6.1).
  *
  * Browsers send simple requests to other origins without a preflight. So a page on the internet
- * could write to a cache in a private network. The browser's own verdict in `Sec-Fetch-Site`
- * decides, because a proxy may have changed `Host`. Browsers send that header only over HTTPS and
- * to localhost. Without it, `Origin` must have the host and port of `Host`. Other clients send
- * neither header. Reads need no check, because pages cannot read a response without CORS headers.
+ * could write to a cache in a private network. The guard prefers the browser's header
+ * `Sec-Fetch-Site` to detect such requests, because a proxy may have changed `Host`. Browsers send
+ * that header only over HTTPS and to localhost. Without it, `Origin` must have the host and port of
+ * `Host`. Other clients send neither header. Reads need no check, because pages cannot read a
+ * response without CORS headers.
  *
  * A page can also change the address of its own name to 127.0.0.1 (DNS rebinding). The browser then
  * takes the cache for the origin of the page. The `Host` header still has the name, so members that

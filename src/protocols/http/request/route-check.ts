@@ -18,9 +18,10 @@ export interface CheckedRoute {
 }
 
 /**
- * A request with one of these headers is refused unless its route supports the header. If the
- * header were ignored, a write would lose its condition or its tags. A read may ignore `If-Match`
- * and `If-None-Match`, which browsers and proxies send on their own.
+ * The headers that change the meaning of a read or a write. A request is refused if it has one that
+ * its route does not support, because ignoring it would, for example, drop the condition or the
+ * tags of a write. `If-Match` and `If-None-Match` are not listed for reads, because browsers and
+ * proxies add them on their own.
  */
 const READ_HEADERS: readonly Parameter<unknown>[] = [LEASE]
 const WRITE_HEADERS: readonly Parameter<unknown>[] = [IF_MATCH, IF_NONE_MATCH, LEASE, LEASE_TOKEN, CACHE_TAG]
@@ -59,8 +60,8 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
 
 /**
  * Returns the body without a byte order mark, which some Windows tools write before JSON (RFC 8259,
- * section 8.1). Throws `BODY_INVALID` if the route expects no body. Otherwise `POST /flush` would
- * ignore a prefix in its body and delete all keys.
+ * section 8.1). Throws `BODY_INVALID` if a route that takes no body has received one. Ignoring it
+ * would be dangerous: a client could send a prefix to `POST /flush`, and lose all keys.
  */
 export function bodyOf({ body: expected }: CheckedRoute, request: HttpRequest, body: Buffer): Buffer {
   if (body.length === 0) return body

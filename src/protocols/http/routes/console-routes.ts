@@ -1,6 +1,7 @@
 /**
- * Console routes: the web page `/console`, its files, and what it shows of the cluster. The source
- * of the page is in `src/console`, and `npm run build:console` writes the files.
+ * Console routes: the web page `/console`, its files, and the data about the cluster that it
+ * displays. The source of the page is in `src/console`, and `npm run build:console` writes the
+ * files.
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -139,8 +140,8 @@ const TOP_EXAMPLE = {
 }
 
 /**
- * The last history sample that the console already has. A step is the number of a sampling
- * interval, counted from the Unix epoch.
+ * The query parameter with which the console names the last metric sample that it already has. The
+ * value is the number of a sampling interval, counted from the Unix epoch.
  */
 const AFTER = integerParameter(
   'after',

@@ -203,8 +203,9 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 }
 
 /**
- * Reads one slice of the body in each turn of the event loop, and then sets the pairs. Pairs take
- * far more memory than their text, so a body of several slices first waits for room (backpressure).
+ * Parses the body a part at a time, one part in each turn of the event loop, and then sets the
+ * pairs. Parsed pairs take far more memory than their JSON text, so a long body first waits until
+ * enough client memory is free (backpressure).
  */
 function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
   try {

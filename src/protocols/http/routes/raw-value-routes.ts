@@ -54,7 +54,10 @@ import {
 
 const OK: Content = { type: 'text/plain', schema: { type: 'string' }, example: 'OK' }
 const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
-/** The note in the OpenAPI document about keys whose path below `/v1/` belongs to another route. */
+/**
+ * The note in the OpenAPI document about keys that `/v1/{key}` cannot address, because their URL
+ * belongs to another route.
+ */
 const RESERVED_PATHS_NOTE =
   'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
 const TTL_HEADER = 'x-jackdaw-ttl-ms'

@@ -16,7 +16,10 @@ import { watchRoutes } from './watch-routes.ts'
 
 export interface RoutePath {
   readonly path: string
-  /** The part of the path template before its parameter. Empty if the template has no parameter. */
+  /**
+   * The part of the path template before its parameter, such as `/get/` for `/get/{key}`. Empty if
+   * the template has no parameter.
+   */
   readonly prefix: string
   readonly methods: ReadonlyMap<string, Route & ServedRoute>
   /** The value of the `Allow` header, which lists the methods of this path. */
@@ -65,8 +68,8 @@ export class RouteTable {
 }
 
 /**
- * Returns all routes, to generate documentation. Their handlers have no cache and must not be
- * called.
+ * Returns all routes, to generate documentation. The routes are built without a real cache, so
+ * their handlers must not be called.
  */
 export function routeTable(): readonly RoutePath[] {
   const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } }

@@ -32,8 +32,8 @@ export interface RouteBody {
    */
   readonly types: readonly [string, ...string[]]
   /**
-   * The body formats that the OpenAPI document shows. Generated clients work best with a single
-   * one.
+   * The body formats that the OpenAPI document shows. List only one if possible, because code
+   * generators handle several formats badly.
    */
   readonly contents: readonly Content[]
   readonly required: boolean
@@ -88,14 +88,15 @@ export interface RouteParts {
    * checks the permissions of the user.
    */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
-  /** The state that the routes of Redis commands share with the RESP server. */
+  /** The objects that the routes for Redis commands need to execute them. */
   readonly commands: CommandContext
   readonly leases: Pick<LeaseReads, 'read'>
   readonly watches: Pick<KeyWatches, 'start'>
   readonly ready: () => ReadyState
   /**
-   * Calls `done` with the state of the cluster for the console, within two seconds. The result has
-   * the history samples after the one with the number `afterStep`, or all samples for 0.
+   * Calls `done` with the state of the cluster for the console, within two seconds. The result
+   * includes the metric samples of the sampling intervals after number `afterStep`, or all samples
+   * if it is 0.
    */
   readonly overview: (afterStep: number, done: (overview: object) => void) => void
   /** Calls `done` with the report of `GET /top` for the whole cluster. */

@@ -27,7 +27,10 @@ export const SKIPPED_KEYS_HEADER = 'x-jackdaw-skipped-keys'
 
 /** A streamed response is written to the socket whenever this many bytes are buffered. */
 const CHUNK_BYTES = 64 * 1024
-/** A response with `limit` ends at this size, and links to the next page. */
+/**
+ * A paginated response (one with `limit`) ends at this size even if it has fewer entries, and links
+ * to the next page.
+ */
 const MAX_PAGE_BYTES = 4 * 1024 * 1024
 
 export interface ScanResponseOptions {
@@ -124,8 +127,9 @@ export class ScanResponse {
   }
 
   /**
-   * Sends the buffer if it is large enough, and continues when the client has accepted it. Each
-   * page is requested in a new turn of the event loop, so that other requests are served.
+   * Sends the buffered output if it is large enough, and requests the next page of the scan once
+   * the socket has accepted it. Each page is requested in a new turn of the event loop, so that
+   * other requests are served in between.
    */
   #flush(): void {
     const { barrier, context, isHead } = this.#exchange

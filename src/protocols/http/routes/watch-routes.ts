@@ -44,8 +44,8 @@ function watch({ watches }: RouteParts, exchange: Exchange): void {
     end: () => stream.endStream(),
   })
   exchange.onAbort(stop)
-  // The connection closes with the stream, so that the client's next request can reach another
-  // member. `x-accel-buffering` stops nginx from buffering the events.
+  // Close the connection when the event stream ends, so that the client's next request can reach
+  // another member. The header `x-accel-buffering` stops nginx from buffering the events.
   exchange.request.keepAlive = false
   const stream = exchange
     .header('x-accel-buffering', 'no')
@@ -57,9 +57,9 @@ function watch({ watches }: RouteParts, exchange: Exchange): void {
 }
 
 /**
- * Formats a change as a server-sent event. A key that is not UTF-8 gives no event, as in a search.
- * An invalidated prefix that is not UTF-8 becomes `reset`, because it may be a valid key cut within
- * a character.
+ * Formats a change as a server-sent event. A key that is not UTF-8 produces no event, just as
+ * searches leave it out. An invalidated prefix that is not UTF-8 is sent as the event `reset`,
+ * because the prefix may end in the middle of a character and still match valid keys.
  */
 function eventOf({ cause, key }: Change): string {
   const bytes = Buffer.from(key, 'latin1')

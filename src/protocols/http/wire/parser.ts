@@ -5,10 +5,10 @@
  * and parser.test.ts fails if a new version of Node changes it
  * (docs/decisions/0041-http-on-net.md).
  *
- * llhttp parses all input that it gets, and a pipeline can have thousands of requests. So it gets
- * pieces that end where a request may end: after a body of known length, or after an empty line.
- * Only llhttp decides whether the request does end there. If it begins another request within a
- * piece, the input counts as malformed.
+ * llhttp parses all input that it gets, and a pipeline can have thousands of requests. So the input
+ * is passed to llhttp in pieces that end where a request may end: after a body of known length, or
+ * after an empty line. Only llhttp decides whether the request does end there. If it begins another
+ * request within a piece, the input counts as malformed.
  */
 import { HttpRequest } from './request.ts'
 
@@ -45,7 +45,7 @@ const { HTTPParser, methods } = process.getBuiltinModule('node:_http_common') as
 const MAX_PIECE_BYTES = 16 * 1024
 /**
  * Maximum number of header names and values in one request, which is 1,000 headers. llhttp limits
- * only their bytes, but even an empty header takes memory.
+ * only the total bytes of the headers, but even an empty header takes memory.
  */
 const MAX_FIELDS = 2 * 1000
 const EMPTY_LINE = Buffer.from('\r\n\r\n')
@@ -82,8 +82,8 @@ export class RequestParser {
   readonly #maxHeadBytes: number
   readonly #onBody: (bytes: Buffer) => void
   /**
-   * The headers and the target that llhttp has reported before the end of the head, as it does for
-   * a head with many headers.
+   * The headers and the request target that llhttp has reported so far. llhttp reports them in
+   * parts, before the end of the head, if a request has many headers.
    */
   #earlyFields: string[] = []
   #earlyTarget = ''
@@ -184,8 +184,9 @@ export class RequestParser {
     }
     this.#isUpgrade = isUpgrade
     this.missingBytes = Number(request.header('content-length') ?? 0)
-    // The body callback is only set for chunked bodies, because Node copies each part into a new
-    // buffer for it. `parse` passes on other bodies itself, without a copy.
+    // Give llhttp a body callback only for chunked bodies, because Node copies each part of the
+    // body into a new buffer for that callback. A body with a `Content-Length` bypasses llhttp's
+    // callback: `parse` passes it on without a copy.
     const wantsChunks = this.missingBytes === 0
     if (wantsChunks !== this.#wantsChunks) this.#parser[HTTPParser.kOnBody] = wantsChunks ? this.#onBody : null
     this.#wantsChunks = wantsChunks
@@ -203,9 +204,9 @@ function problemOf({ code, reason }: ParseError): string {
 }
 
 /**
- * Returns where the next piece of input for llhttp ends: after the first empty line, where a
- * request may end. A line break at `start` is a piece of its own, because it may complete an empty
- * line that began in earlier input.
+ * Returns the offset at which the next piece of input for llhttp ends. That is after the first
+ * empty line, because a request may end there. A line break at `start` forms a piece by itself,
+ * because it may complete an empty line that began in the previous chunk.
  */
 function endOfPiece(input: Buffer, start: number): number {
   if (input[start] === LF) return start + 1

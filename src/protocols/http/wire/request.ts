@@ -27,8 +27,9 @@ export class HttpRequest {
 }
 
 /**
- * The bit in which upper-case and lower-case ASCII letters differ. Among the other characters of
- * header names, only `^` and `~` differ in just this bit.
+ * The bit in which upper-case and lower-case ASCII letters differ. Setting it on every character of
+ * a header name is safe enough for a case-insensitive comparison: apart from letters, it only
+ * confuses `^` with `~`.
  */
 const CASE_BIT = 0x20
 

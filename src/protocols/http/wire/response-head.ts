@@ -33,8 +33,8 @@ function percentEncoded(text: string): string {
 }
 
 /**
- * Caches the last lines of a response head for one second: `Date`, `Connection`, and the empty
- * line.
+ * Builds the last lines of a response head (`Date`, `Connection` and the empty line), and caches
+ * them until the date changes, which is once a second.
  */
 export class HeadEndings {
   readonly #clock: Clock
