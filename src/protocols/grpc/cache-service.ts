@@ -66,7 +66,7 @@ export class CacheService {
   readonly #maxMessageBytes: number
   readonly #searchOptions: SearchStreamOptions
 
-  /** `maxMessageBytes` limits the response to `GetMany`. */
+  /** Creates the service. `maxMessageBytes` limits the size of a response to `GetMany`. */
   constructor(
     limits: Limits,
     watches: KeyWatches,

@@ -37,8 +37,9 @@ type Listener = Parameters<ServerInterceptingCall['start']>[0]
 type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 
 /**
- * The unary methods that only read. If their user loses a permission, they fail with that error and
- * not with `OUTCOME_UNKNOWN`.
+ * The unary gRPC methods that only read. If such a call is aborted because its user has lost a
+ * permission, it fails with the permission error. A call that may have written fails with
+ * `OUTCOME_UNKNOWN` instead.
  */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
 

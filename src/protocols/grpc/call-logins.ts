@@ -28,7 +28,7 @@ export class CallLogins {
    */
   readonly #permissions = new Map<string, Permission>()
   /**
-   * The authorized calls in progress, by their metadata object. Each has its own login result,
+   * The authorized calls in progress, by their metadata object. Each call has its own login result,
    * because the calls of one connection can have different users.
    */
   readonly #calls = new Map<Metadata, { readonly call: AuthorizedCall; readonly grant: Grant }>()

@@ -21,8 +21,8 @@ import type { Connection } from './connection.ts'
  */
 const FRAME_BYTES = 128
 /**
- * The HTTP/2 flow control window of a stream. Requests up to this size need no reservation, because
- * pausing the stream could not hold them back.
+ * The HTTP/2 flow control window of a stream. A client may send this many bytes even while the
+ * stream is paused, so requests up to this size are accepted without reserving memory.
  */
 const STREAM_WINDOW_BYTES = 64 * 1024
 /**
@@ -50,7 +50,10 @@ export class CallMemory {
   readonly #connection: Connection | null
   readonly #isStream: boolean
   #inputBytes = 0
-  /** The part of `#inputBytes` that grpc-js has already read from the HTTP/2 stream. */
+  /**
+   * The bytes of this call's input that grpc-js has already read from the HTTP/2 stream. They are
+   * included in `#inputBytes`.
+   */
   #readBytes = 0
   #outputBytes = 0
   #reservation: Reservation | null = null
@@ -108,8 +111,8 @@ export class CallMemory {
   }
 
   /**
-   * Stops counting the input that grpc-js has read, and frees its reservation. Called when the
-   * request message is no longer needed.
+   * Stops charging the connection for the request bytes that grpc-js has read, and frees the memory
+   * reservation of the request. Called when the request message is no longer needed.
    */
   releaseInput(): void {
     const readBytes = this.#readBytes
@@ -119,8 +122,8 @@ export class CallMemory {
   }
 
   /**
-   * Releases the memory of a call that has ended. grpc-js discards the rest of the request, so that
-   * needs no reservation.
+   * Releases the memory of a call that has ended. Request bytes that still arrive need no
+   * reservation, because grpc-js discards them.
    */
   end(): void {
     this.#ended = true
@@ -204,8 +207,8 @@ export class CallMemory {
   }
 
   /**
-   * Reports the current input and output of this call to the connection, as differences. A
-   * destroyed stream always counts as 0 bytes.
+   * Records the current input and output bytes of this call, and reports the change since the last
+   * report to the connection. If the HTTP/2 stream is destroyed, both count as 0.
    */
   #report(inputBytes: number, outputBytes: number): void {
     const { destroyed } = this.#stream

@@ -25,8 +25,9 @@ type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
  */
 const BACKPRESSURE_BYTES = 256 * 1024
 /**
- * The share of a connection's memory limit that large requests can reserve. The rest is for the
- * flow control windows of paused calls, and for a single message that exceeds the share.
+ * The share of a connection's memory limit that large requests can reserve. The rest of the limit
+ * must hold the bytes that paused calls still receive (their flow control windows), and a single
+ * message that is larger than this share.
  */
 const BUDGET_SHARE = 1 / 4
 
@@ -92,7 +93,10 @@ export class Connection implements MemoryClient {
     }
   }
 
-  /** Runs one decompression at a time, because the size of a result is not known in advance. */
+  /**
+   * Runs the decompressions of this connection one at a time. The decompressed size of a message is
+   * not known in advance, so several at once could exceed the memory limit.
+   */
   decompress(run: () => Promise<Buffer>): Promise<Buffer> {
     const result = this.#decompressed.then(run)
     const ignore = (): void => {}
@@ -110,8 +114,8 @@ export class Connection implements MemoryClient {
 
   /**
    * Executes the next waiting request in a later turn of the event loop, so that other clients are
-   * served in between. Nothing is executed after a disconnect, although the unsent output then
-   * drops below the limit.
+   * served in between. A disconnect also drops the unsent output below the backpressure limit, but
+   * must not start the waiting requests.
    */
   #schedule(): void {
     if (this.#scheduled || this.#waiting.length === 0 || this.#unaryBytes >= BACKPRESSURE_BYTES) return
@@ -135,7 +139,7 @@ export class Connections {
     this.#clientMemory = clientMemory
   }
 
-  /** Size of the responses that clients have not read. O(connections). */
+  /** The total bytes of responses that clients have not read yet. O(connections). */
   get outputBytes(): number {
     let sum = 0
     for (const { outputBytes } of this.#connections.values()) sum += outputBytes

@@ -57,9 +57,9 @@ export interface GrpcServerOptions {
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
   /**
-   * The timeout for a connection without calls, for a request that does not arrive, and for a
-   * response that is not read. With 0, only requests have a timeout, which `requestDeadlineMs`
-   * computes.
+   * The timeout in ms for a connection without calls, for a request that does not arrive
+   * completely, and for a response that the client does not read. 0 disables these timeouts, except
+   * that a request must still arrive within a default time (`requestDeadlineMs`).
    */
   readonly idleTimeoutMs: number
 }
@@ -201,7 +201,7 @@ export class GrpcServer {
     return { connections, connectionsTotal, rejectedTotal, callsTotal, errorsTotal, timeoutsTotal }
   }
 
-  /** Size of the responses that clients have not read. O(connections). */
+  /** The total bytes of responses that clients have not read yet. O(connections). */
   get outputBytes(): number {
     return this.#connections.outputBytes
   }

@@ -76,7 +76,7 @@ export class Health {
     }
   }
 
-  /** Sends the current health status to each watching client that has last received another one. */
+  /** Sends the current health status to each watching client for which the status has changed. */
   update(): void {
     for (const [watch, sent] of this.#watches) {
       const now = this.#statusOf(watch.request.service)

@@ -65,8 +65,8 @@ export class Listener {
 
   /** Accepts no more connections. Resolves when the last one has closed. */
   close(): Promise<void> {
-    // The server closes its side of a socket after the last call. The socket is destroyed a moment
-    // later, because a client that does not read would never close its own side.
+    // After the server has closed its side of a socket, wait a moment and then destroy the socket,
+    // because a client that does not read would never close its own side.
     for (const socket of this.#sockets) {
       const linger = (): void => void this.#options.clock.after(STOP_LINGER_MS, () => socket.destroy())
       if (socket.writableFinished) linger()

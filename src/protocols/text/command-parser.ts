@@ -69,7 +69,10 @@ export class TextCommand {
   /** An error message if the line is invalid. The fields below must not be used then. */
   problem: string | null = null
   permission: Permission | null = null
-  /** The offsets of the two arguments in the parsed buffer. For AUTH, `credentials` reads them. */
+  /**
+   * The offsets of the key and the value in the parsed buffer. For AUTH, they are the offsets of
+   * the user name and the password.
+   */
   keyStart = 0
   keyEnd = 0
   valueStart = 0

@@ -52,8 +52,8 @@ export function appendEscaped(out: ByteWriter, bytes: Bytes, start: number, end:
     const byte = bytes[at] as number
     if (byte !== BACKSLASH && byte !== LINE_FEED && byte !== CARRIAGE_RETURN) continue
     if (byte === BACKSLASH) {
-      // The backslash is written twice: as the last byte of this copy, and as the first byte of the
-      // next one.
+      // Write the backslash twice: copy the bytes up to and including it now, and start the next
+      // copy at the same backslash.
       if (at + 1 < end && needsDoubleBackslash(bytes[at + 1] as number)) out.raw(bytes, from, at + 1)
       else continue
       from = at

@@ -128,8 +128,8 @@ export class LineReader {
   #hold(chunk: Buffer, start: number, end: number): void {
     const length = this.#heldLength + end - start
     if (length > this.#held.length) {
-      // The first buffer is not larger than needed, because many clients may begin a long line at
-      // once.
+      // Allocate only what is needed at first, because many clients may begin a long line at the
+      // same time. Later growth doubles the size.
       const capacity = this.#heldLength === 0 ? length : Math.min(length * 2, this.#maxLineBytes)
       const grown = Buffer.allocUnsafe(Math.max(INITIAL_CAPACITY, capacity))
       this.#held.copy(grown, 0, 0, this.#heldLength)
@@ -150,8 +150,8 @@ export class LineReader {
     while (this.#at < chunk.length) {
       const byte = chunk[this.#at] as number
       const before = this.#telnet
-      // Skipping stops at ordinary input. A byte after IAC that is no telnet command also counts as
-      // the start of the line.
+      // Stop skipping at the first byte of ordinary input. If the telnet escape byte IAC is
+      // followed by a byte that is not a telnet command, that byte starts the line too.
       if (before === 'none' ? byte !== IAC : before === 'command' && byte < FIRST_COMMAND) {
         this.#telnet = 'none'
         return

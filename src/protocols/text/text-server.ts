@@ -43,9 +43,9 @@ export interface TextServerOptions {
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
   /**
-   * Closes a connection after this time without a command, or if the client does not finish a line
-   * or read the output in this time. With 0, only incomplete lines have a timeout, which
-   * `requestDeadlineMs` computes.
+   * The timeout in ms for a connection that sends no command, does not finish a line, or does not
+   * read its output. 0 disables these timeouts, except that a line must still be finished within a
+   * default time (`requestDeadlineMs`).
    */
   readonly idleTimeoutMs: number
 }
@@ -122,7 +122,7 @@ export class TextServer {
     this.#sweep = null
   }
 
-  /** Size of the responses that clients have not read. O(connections). */
+  /** The total bytes of responses that clients have not read yet. O(connections). */
   get outputBytes(): number {
     let bytes = 0
     for (const session of this.#sessions) bytes += session.outputBytes

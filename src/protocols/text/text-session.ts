@@ -52,7 +52,7 @@ export interface SessionContext {
 const WRITE_BYTES = 64 * 1024
 /**
  * Backpressure: a client's commands are not executed while this many bytes of its responses are
- * unsent. Half of the memory limit of a connection applies if that is less.
+ * unsent. If half of a connection's memory limit is less than this, that lower value is used.
  */
 const BACKPRESSURE_BYTES = 256 * 1024
 /**
@@ -216,8 +216,8 @@ export class TextSession implements MemoryClient, Requester {
   endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
     if (nowMs - this.#activeMs < timeoutMs) return
     const stuck = this.#hasBackpressure || this.#socket.writableLength > 0
-    // Neither a command in progress nor a half-closed connection is idle. Both have timeouts of
-    // their own.
+    // Do not treat a connection as idle while it has a command in progress or is half-closed. Other
+    // timeouts cover these two cases.
     if (!stuck && (this.#commandInProgress || this.#ended)) return
     if (quietOnly) {
       if (!stuck && !this.#reader.partial) this.end()
@@ -372,9 +372,9 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Pauses reading while the session waits for this member, or while `ClientMemory` holds its
-   * input. Unread responses are no reason to pause: a client that writes its whole pipeline before
-   * it reads would deadlock.
+   * Pauses reading while this member is behind with the client's commands, or while the input of
+   * all clients exceeds its memory limit. Unread responses must not pause reading: a client that
+   * writes its whole pipeline before it reads any response would deadlock.
    */
   #updateReading(): void {
     const behind = (this.#commandInProgress || this.#yielded) && !this.#hasBackpressure && !this.#waitsForClient
@@ -383,8 +383,9 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Whether the current command waits for response memory while this client has unread responses.
-   * Those responses may occupy that memory, so pausing the client's input could deadlock.
+   * True if the current command waits for memory for its response while this client has unread
+   * responses. Input must not be paused then: the memory may only be freed when the client reads,
+   * and the client may only read after it has finished writing.
    */
   get #waitsForClient(): boolean {
     return this.#room.isWaiting && this.#socket.writableLength > 0
@@ -615,7 +616,8 @@ export class TextSession implements MemoryClient, Requester {
 
   /**
    * Called when a socket write has ended. Resumes execution once the client has read enough of its
-   * responses. After a close, each remaining write ends with an error, and nothing is resumed.
+   * responses. If the socket is closed, its remaining writes end with an error, and execution is
+   * not resumed.
    */
   #onWritten(error?: Error | null): void {
     if (error != null || this.#socket.destroyed) return

@@ -2,8 +2,8 @@
 import { COMMAND_NAMES, type CommandName } from './command-parser.ts'
 
 /**
- * Called once for each line, when its response is complete. `seconds` is the time since the line
- * could be executed.
+ * Called once for each line, when its response is complete. `seconds` is the duration of the
+ * command, without the time in which the line waited for earlier commands.
  */
 export type ObserveTextCommand = (command: CommandName, seconds: number) => void
 
@@ -19,8 +19,8 @@ export interface TextStats {
   readonly readBytesTotal: number
   readonly writtenBytesTotal: number
   /**
-   * Connections closed because of `idleTimeoutMs`: idle ones, incomplete lines, and clients that
-   * did not read.
+   * The number of connections that were closed because of `idleTimeoutMs`: the client was idle, did
+   * not finish a line, or did not read its responses.
    */
   readonly timeoutsTotal: number
   /** `KEYS` commands that failed after a part of the response was sent. */
