@@ -16,7 +16,10 @@ const DEFAULT_PORT = 6379
 const MAX_PORT = 65_535
 const ADDRESS = /^(?:rediss?:\/\/)?(?:\[([0-9a-fA-F:.]+)\]|([^\s:/[\]]+))(?::(\d{1,5}))?\/?$/
 
-/** Throws `RangeError` for an invalid address. */
+/**
+ * Parses `host:port`, `host` or a Redis URL into host and port. Throws `RangeError` for an invalid
+ * address.
+ */
 export function parseAddress(text: string): Address {
   if (text.includes('@')) throw new RangeError('an address has no user or password; use the option `auth`')
   const match = ADDRESS.exec(text)

@@ -6,7 +6,7 @@
 import type { Random } from './clock.ts'
 
 export interface BackoffOptions {
-  /** The maximum delay after the first failure. */
+  /** The longest delay, in ms, after the first failure. It doubles with each further failure. */
   readonly baseMs: number
   readonly maxMs: number
 }

@@ -38,16 +38,16 @@ import type { ConnectionCounters } from './router.ts'
 import { type CallOptions, type Command, READ, Sender, type TtlOptions, type WriteOptions } from './sender.ts'
 import { untilAborted } from './single-flight.ts'
 
-/** Strings are UTF-8. */
+/** A key is any sequence of bytes. A string is encoded as UTF-8. */
 export type Key = string | Uint8Array
 export type Value = string | Uint8Array
 
 export interface SetOptions extends WriteOptions {
-  /** Only if the key does not exist. */
+  /** Stores the value only if the key does not exist. */
   readonly ifAbsent?: boolean | undefined
-  /** Only if the key exists. */
+  /** Stores the value only if the key exists. */
   readonly ifPresent?: boolean | undefined
-  /** Only if the key still has this version, which `getEntry` returned. */
+  /** Stores the value only if the key still has this version, which `getEntry` returned. */
   readonly ifVersion?: string | undefined
   /**
    * Stores the value as JSON, which HTTP returns unchanged. The server rejects invalid JSON.
@@ -58,8 +58,8 @@ export interface SetOptions extends WriteOptions {
 
 export interface RepeatOptions extends CallOptions {
   /**
-   * Set this if a second execution has the same result, so that the commands may be repeated when
-   * their outcome is unknown. Default false.
+   * Set this to true if executing the commands twice has the same result as executing them once.
+   * The client may then send them again when their outcome is unknown. Default false.
    */
   readonly idempotent?: boolean | undefined
 }
@@ -70,16 +70,22 @@ export interface InvalidationResult {
 }
 
 export interface ClientCounters extends ConnectionCounters, LoadCounters {
-  /** Number of reads that the option `near` has answered from memory. */
+  /**
+   * The number of reads that the near cache (option `near`) has answered from the memory of this
+   * process.
+   */
   readonly nearHits: number
 }
 
 /**
- * How many calls run concurrently for a list of keys. Their values must fit into the memory of
- * client and server.
+ * Methods such as `getMany` make one call for each key, and run at most this many calls
+ * concurrently. The limit keeps the values in flight within the memory of client and server.
  */
 const CALLS_AT_A_TIME = 64
-/** Size of the values that are stored concurrently. A single value may be larger. */
+/**
+ * Methods such as `setMany` wait for their calls in flight once the values of these calls add up to
+ * this many bytes.
+ */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
 /** Matches the error reply of an INVALIDATE that took effect, but did not reach all members. */
@@ -93,7 +99,8 @@ export class JackdawClient {
   readonly #loads: Loads
 
   /**
-   * Connects with the first call. Throws `RangeError` or `TypeError` for invalid options.
+   * Creates a client, which does not connect until its first call. Throws `RangeError` or
+   * `TypeError` for invalid options.
    *
    * @example
    * const cache = new JackdawClient({ addresses: ['jackdaw:6379'] })
@@ -224,8 +231,8 @@ export class JackdawClient {
   }
 
   /**
-   * Deletes keys and returns how many existed. A key may not be counted if its deletion was
-   * repeated after a lost connection. `timeoutMs` applies to each key.
+   * Deletes keys and returns how many existed. The count can be too low if a deletion was repeated
+   * after a lost connection. `timeoutMs` applies to each key.
    *
    * @example
    * await cache.set('user:7', 'Ada')
@@ -259,7 +266,8 @@ export class JackdawClient {
 
   /**
    * Deletes all keys that were written with any of up to 64 tags, in a time that does not depend on
-   * their number. Also resolves if some members did not respond, and names them.
+   * the number of keys. The call resolves even if some members did not respond, and its result
+   * names these members.
    *
    * @example
    * await cache.set('user:7', 'Ada', { tags: ['users'] })
@@ -396,9 +404,10 @@ export class JackdawClient {
   }
 
   /**
-   * Returns the number after the addition. A missing key counts as 0. Exact up to 2^53. Use
-   * `command(['INCRBY', ...])` for larger numbers. `ttlMs` applies if the key has no TTL yet, so a
-   * counter ends `ttlMs` after its first increment.
+   * Adds `by` to the integer that is stored under the key, and returns the sum. A missing key
+   * counts as 0. The result is exact up to 2^53. Use `command(['INCRBY', ...])` for larger numbers.
+   * `ttlMs` applies if the key has no TTL yet, so a counter expires `ttlMs` after its first
+   * increment.
    *
    * @example
    * console.log(await cache.increment('requests:ada', 1, { ttlMs: 60_000 })) // 1
@@ -598,9 +607,9 @@ export class JackdawClient {
 
   /**
    * Executes several commands in order on one connection. Commands of other calls may run between
-   * them. The result also contains the errors of single commands, which are not repeated. Without
-   * `idempotent`, the outcome of all commands is unknown if the connection is lost before the last
-   * reply.
+   * them. A command that fails is not repeated, and its error takes the place of its reply in the
+   * result. Without `idempotent`, the outcome of all commands is unknown if the connection is lost
+   * before the last reply.
    *
    * @example
    * const replies = await cache.pipeline([['RPUSH', 'jobs', 'a', 'b'], ['LPOP', 'jobs']])
@@ -695,8 +704,8 @@ export class JackdawClient {
 }
 
 /**
- * Checks `load` before the read, because `load` is not called on a hit, which would hide the
- * mistake.
+ * Throws `TypeError` unless `load` is a function. The check comes before the read: a cache hit
+ * never calls `load`, so the mistake would otherwise only show at the first miss.
  */
 function checkLoad(load: unknown): void {
   if (typeof load !== 'function') throw new TypeError('load must be a function that returns the value')

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 
 export interface Timer {
-  /** Cancels the timer. May be called twice, and after the timer has fired. */
+  /** Cancels the timer. It is safe to call this twice, or after the timer has fired. */
   cancel(): void
 }
 

@@ -29,7 +29,10 @@ export interface ConnectionOwner {
    * it.
    */
   answered(connection: Connection, request: Request): void
-  /** Called repeatedly while requests wait for replies and nothing has arrived for `silentMs`. */
+  /**
+   * Called repeatedly while requests wait for replies and no bytes arrive. `silentMs` is how long
+   * the connection has been silent.
+   */
   silent(connection: Connection, silentMs: number): void
   /**
    * Called on a connection with CLIENT TRACKING when keys have changed. `null` means that any key
@@ -45,24 +48,31 @@ export interface ConnectionOwner {
   lost(connection: Connection, error: Error, unanswered: readonly Request[]): void
 }
 
-/** The command that asks the server to send `MOVING` before it stops. */
+/** The command that asks the server to announce its shutdown with the push message `MOVING`. */
 const NOTIFY_STOP = ['CLIENT', 'MAINT_NOTIFICATIONS', 'ON', 'moving-endpoint-type', 'none']
-/** The kernel sends a keep-alive probe after this time. Requests have their own time limits. */
+/**
+ * The kernel sends a TCP keep-alive probe when the connection has been idle for this long. Requests
+ * do not depend on the probe, because they have their own timeouts.
+ */
 const KEEP_ALIVE_MS = 10_000
 /** How often the connection checks for progress while requests wait for replies. */
 const WATCH_MS = 250
 /**
- * A connection is silent after this many checks without input. One check is not enough, because
- * this process may have been busy itself.
+ * A connection counts as silent after this many consecutive checks have found no new input. One
+ * check is not enough, because the client process may have been too busy to read the socket.
  */
 const SILENT_CHECKS = 2
 
 export class Connection {
   readonly address: Address
-  /** Identifies the server's process. Empty if the server has no run id. */
+  /**
+   * The `run_id` from INFO, which identifies the server's process. Empty if the server reports
+   * none.
+   */
   runId = ''
   /**
-   * The server's option `maxStaleMs`, which applies to connections that set no limit of their own.
+   * The server's option `maxStaleMs`: how old the data of a read may be, in ms, if the connection
+   * sets no limit of its own.
    */
   defaultStaleMs = 0
   readonly #settings: Settings
@@ -88,7 +98,8 @@ export class Connection {
     this.#owner = owner
     const socket = open(address, settings.tls)
     this.#socket = socket
-    // Current calls keep the process running, unused connections do not.
+    // An idle connection must not keep the process running. While a call is in progress, the timer
+    // of its request does that.
     socket.unref()
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     socket.on('end', () => this.destroy(new ConnectionLostError(address.text, 'was closed by the server')))
@@ -100,16 +111,18 @@ export class Connection {
     return this.#state !== 'greeting'
   }
 
-  /** Whether replies have been missing for too long. */
+  /** True if requests are waiting for replies and the server has sent nothing for too long. */
   get silent(): boolean {
     return this.#silentChecks >= SILENT_CHECKS
   }
 
   /**
-   * Connects, applies the settings and reads the server's information. `runId` is the expected
-   * process, or `null` for any member. Rejects with `ServerError` if the server refuses, and with
-   * other errors if there is no response within `connectTimeoutMs`. The connection is then closed
-   * without a call to its owner. Only the primary answers reads, unless `acceptsReplicas`.
+   * Performs the handshake: logs in, applies the client's settings and reads the server's INFO.
+   * `runId` is the server process that the caller expects, or `null` for any member. Reads on the
+   * connection are answered by the primary, unless `acceptsReplicas` is true.
+   *
+   * Rejects with `ServerError` if the server refuses, and with other errors if there is no response
+   * within `connectTimeoutMs`. The connection is then closed, and its owner is not notified.
    */
   async greet(runId: string | null, acceptsReplicas: boolean = false): Promise<void> {
     const { auth, ack, maxStaleMs, database } = this.#settings
@@ -144,8 +157,8 @@ export class Connection {
   }
 
   /**
-   * Sends reads that the client needs for itself, such as the greeting. They do not keep the
-   * process running, and fail after `connectTimeoutMs`.
+   * Sends read commands that the client library needs for itself, such as those of the handshake.
+   * These commands do not keep the process running, and they fail after `connectTimeoutMs`.
    */
   ask(commands: readonly string[][]): Promise<Reply[]> {
     const { clock, connectTimeoutMs } = this.#settings
@@ -200,7 +213,7 @@ export class Connection {
     }
   }
 
-  /** Accepts no new requests. Closes after the last reply. */
+  /** Stops accepting new requests, and closes the connection after the last outstanding reply. */
   retire(): void {
     if (this.#state === 'open') this.#state = 'retired'
     this.#closeIfDone()
@@ -237,8 +250,8 @@ export class Connection {
       this.#decoder.push(chunk)
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
-      // The first request caused a reply that cannot be parsed. Retrying it would cause the same
-      // reply.
+      // The reply that cannot be parsed belongs to the oldest unanswered request. Fail that
+      // request, because a retry would get the same reply.
       this.#unanswered[0]?.fail(error)
       this.destroy(error)
       return
@@ -262,9 +275,10 @@ export class Connection {
   }
 
   /**
-   * Handles the push messages `invalidate` and `MOVING`. `MOVING` has the seconds until the server
-   * closes the connection. The client reconnects after half of this time, when a Service no longer
-   * selects the stopping member.
+   * Handles the push messages `invalidate` (keys have changed) and `MOVING` (the member is
+   * stopping). `MOVING` has the seconds until the server closes the connection. The client
+   * reconnects after half of this time, when the Kubernetes Service no longer routes new
+   * connections to the stopping member.
    */
   #handlePush([kind, keys, seconds]: readonly Reply[]): void {
     if (String(kind) === 'MOVING') this.#settings.clock.after(Number(seconds) * 500, () => this.#owner.leaving(this))
@@ -299,6 +313,7 @@ export class Connection {
 function open({ host, port }: Address, tls: TlsOptions | null): Socket {
   const target = { host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
   if (tls === null) return connect(target)
-  // TLS has no IP addresses as server names. Node.js then compares the certificate with `host`.
+  // TLS does not allow an IP address as the server name (SNI), so send none for such a host.
+  // Node.js then checks the certificate against `host`.
   return connectTls({ ...target, ...(isIP(host) === 0 ? { servername: host } : {}), ...tls })
 }

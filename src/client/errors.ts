@@ -21,8 +21,8 @@ export type ErrorCode =
   | 'VALUE_TOO_LARGE'
 
 /**
- * `no`: nothing was changed, and the call may be repeated. `maybe`: unknown. `yes`: the call
- * changed all or some keys.
+ * Whether a failed call has changed data. `no`: nothing was changed, and the call may be repeated.
+ * `maybe`: the outcome is unknown. `yes`: the call changed all or some of its keys.
  */
 export type Touched = 'no' | 'maybe' | 'yes'
 
@@ -61,9 +61,9 @@ export class ServerError extends JackdawError {
 }
 
 /**
- * The acknowledgement of the option `ack` is not possible, because no replica is reachable. Nothing
- * was written. If a call has several keys, some of them may have been written. `touched` is then
- * `yes`.
+ * The write was refused, because the option `ack` requires a replica to acknowledge it and no
+ * replica is reachable. With one key, nothing was written. With several keys, some may have been
+ * written, and `touched` is then `yes`.
  */
 export class NoReplicasError extends ServerError {
   constructor(text: string) {
@@ -105,10 +105,16 @@ function replyCodeOf(text: string): string {
   return /^\S*/.exec(text)?.[0] ?? ''
 }
 
-/** Part of the error message if only some keys of a command were rejected. */
+/**
+ * The server's error message contains this text if a command with several keys has written some of
+ * them and rejected the others.
+ */
 const PARTLY = 'were written'
 
-/** The first word of the error if a forwarded write may have been executed. */
+/**
+ * The server's error code for a write that it forwarded to another member without learning whether
+ * the write was executed.
+ */
 const MAY_HAVE_RUN = 'OUTCOMEUNKNOWN'
 
 /**
@@ -142,8 +148,8 @@ export class TimeoutError extends JackdawError {
 }
 
 /**
- * The caller's `AbortSignal` was triggered. `cause` has its reason. Name and code are the same as
- * in Node.
+ * The call was aborted through the caller's `AbortSignal`, and `cause` is the signal's reason.
+ * `name` and `code` are the same as in the `AbortError` of Node.js.
  */
 export class AbortError extends JackdawError {
   constructor(reason: unknown, touched: Touched) {
@@ -179,7 +185,10 @@ export class ProtocolError extends JackdawError {
   }
 }
 
-/** The client already has `maxPending` concurrent calls. */
+/**
+ * The call was refused, because the client already has as many calls in progress as the option
+ * `maxPending` allows.
+ */
 export class TooManyRequestsError extends JackdawError {
   constructor(maxPending: number) {
     super(

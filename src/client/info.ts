@@ -1,7 +1,10 @@
 /** Parser for INFO: sections of `name:value` lines, as in Redis. */
 export type ServerInfo = Readonly<Record<string, Readonly<Record<string, string>>>>
 
-/** Section names are in lower case. Lines before the first section belong to `server`. */
+/**
+ * Parses the text of INFO into its fields, grouped by section name in lower case. Lines before the
+ * first section header belong to `server`.
+ */
 export function parseInfo(text: string): ServerInfo {
   const sections: Record<string, Record<string, string>> = Object.create(null)
   let name = 'server'

@@ -2,7 +2,8 @@
 import { NotJsonError } from './errors.ts'
 
 /**
- * Throws `TypeError` for values that JSON does not support: `undefined`, functions, cycles, bigint.
+ * Serializes a value as JSON. Throws `TypeError` for values that JSON does not support:
+ * `undefined`, functions, cycles, bigint.
  */
 export function toJson(value: unknown): string {
   const text: string | undefined = JSON.stringify(value)
@@ -10,7 +11,10 @@ export function toJson(value: unknown): string {
   return text
 }
 
-/** Throws `NotJsonError` with the key but without the value. */
+/**
+ * Parses a stored value as JSON. If it is invalid, throws a `NotJsonError` whose message names the
+ * key but does not reveal the value.
+ */
 export function parseJson<T>(key: string | Uint8Array, value: Buffer): T {
   try {
     return JSON.parse(value.toString()) as T

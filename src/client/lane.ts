@@ -16,14 +16,17 @@ import type { Request } from './request.ts'
 import type { Member } from './slot-map.ts'
 
 /**
- * How long a lane retries to connect before it counts as down. A Service removes a crashed member
- * within this time.
+ * How long a lane keeps trying to connect before it counts as down. Within this time, a Kubernetes
+ * Service stops routing connections to a crashed member.
  */
 const PATIENCE_MS = 250
 const PAUSE_MS = 1000
 
 export class Lane {
-  /** The member whose keys use this lane, or `null` for a lane that takes any key. */
+  /**
+   * The member that serves the keys of this lane's requests, or `null` if the lane takes requests
+   * for any key.
+   */
   readonly member: Member | null
   /** The current connection, or `null` while the lane has none. */
   connection: Connection | null = null
@@ -34,7 +37,7 @@ export class Lane {
   usable = false
   readonly #settings: Settings
   readonly #backoff: Backoff
-  /** Opens a connection, and tries each address once for that. */
+  /** Opens a connection, trying each address at most once. */
   readonly #connect: () => Promise<Connection>
   readonly #waiting: Request[] = []
   #connecting = false
@@ -53,8 +56,8 @@ export class Lane {
   }
 
   /**
-   * Closes the connection after its last reply. Returns false while the lane connects, because
-   * requests are waiting for the connection.
+   * Closes the lane's connection after its last reply. Returns false if the lane is still
+   * connecting: the caller must then keep the lane, because requests are waiting in it.
    */
   retire(): boolean {
     const { connection } = this
@@ -90,7 +93,8 @@ export class Lane {
         this.#outage = null
         this.usable = true
       } catch (error) {
-        // Other errors, such as a rejected password, are not temporary.
+        // Try again only if no address was reachable. Other errors, such as a rejected password,
+        // would happen again.
         const mayPass =
           error instanceof UnreachableError && this.#outage === null && clock.now() - beganMs < PATIENCE_MS
         if (!mayPass) {

@@ -25,27 +25,30 @@ export interface LoadOptions extends WriteOptions {
    */
   readonly refreshMs?: number | undefined
   /**
-   * Takes a lease of this many ms, at most 300,000, so that only one process loads the value. A
-   * value that is loaded after the lease has ended is not stored. Default: 10,000 for
-   * `getOrCompute`, otherwise 0, with which each process loads.
+   * If above 0, a process takes a lease on the key for this many ms (at most 300,000) before it
+   * loads the value, so that only one process loads it. A value that is loaded after the lease has
+   * expired is not stored. Default: 10,000 for `getOrCompute`, otherwise 0 (no lease).
    */
   readonly leaseMs?: number | undefined
   /**
-   * How long a process waits for the one with the lease. Then it loads the value itself, and does
-   * not store it. Default: twice `leaseMs`.
+   * How long a process waits for the value while another process holds the lease. After this time,
+   * the waiting process loads the value itself, but does not store it. Default: twice `leaseMs`.
    */
   readonly waitMs?: number | undefined
 }
 
 export interface JsonLoadOptions extends LoadOptions {
-  /** The time to live of `null`, for a record that does not exist. Default: `ttlMs`. */
+  /**
+   * The time to live that applies if the loaded value is `null`, which stands for a record that
+   * does not exist. Default: `ttlMs`.
+   */
   readonly missingTtlMs?: number | undefined
 }
 
 interface Load {
   readonly key: Key
   readonly compute: () => Promise<Buffer>
-  /** The command that stores a value, without its condition. */
+  /** Builds the command that stores the loaded value. The caller appends a condition such as NX. */
   readonly command: (value: Buffer) => Command
   readonly leaseMs: number
   readonly waitMs: number
@@ -55,8 +58,8 @@ interface Load {
 /** The longest lease that the server grants. */
 const MAX_LEASE_MS = 300_000
 /**
- * A process that waits for another one's value polls with pauses that double from the first to the
- * maximum.
+ * While another process holds the lease, this process polls for the value. The pause between polls
+ * starts at `FIRST_PAUSE_MS` and doubles up to `MAX_PAUSE_MS`.
  */
 const FIRST_PAUSE_MS = 5
 const MAX_PAUSE_MS = 100
@@ -132,7 +135,8 @@ export class Loads {
       const found = await this.#lookUp(load, refreshMs > 0).catch(leaseMs > 0 ? timeoutAsNull : noError)
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) {
-        // Another process may invalidate the key from now on, so later callers must read it again.
+        // Once the computation starts, later callers must not share its result, because another
+        // process may invalidate the key meanwhile. `seal` makes them read the key again.
         const sealAndCompute = (): Promise<Buffer> => {
           seal()
           return compute()
@@ -151,8 +155,8 @@ export class Loads {
   }
 
   /**
-   * Gets the lease and loads the value, or waits for the process that has the lease. It polls,
-   * because the blocking BGETLEASE would delay all other calls on the shared connection.
+   * Gets the lease and loads the value, or waits for the process that has the lease. The wait uses
+   * polling, because the blocking BGETLEASE would delay all other calls on the shared connection.
    */
   async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
     const clock = this.#clock
@@ -180,7 +184,11 @@ export class Loads {
     }
   }
 
-  /** Computes the value and stores it. After a failure, another process gets the lease at once. */
+  /**
+   * Computes the value and stores it if `condition` holds. If the computation or the write ends
+   * with an error, this process releases its lease on the key, so that another process can load the
+   * value at once.
+   */
   async #fill(load: Load, condition: Command, written: AbortSignal): Promise<Buffer> {
     const token = condition[0] === 'IFLEASE' ? condition[1] : undefined
     let reply: Reply | undefined
@@ -209,8 +217,8 @@ export class Loads {
   }
 
   /**
-   * Reads the key. Without `whole`, a plain GET may be used, and the time to live and the version
-   * of the result are then placeholders.
+   * Reads the key. If `whole` is false, the caller needs only the value: a plain GET may then be
+   * used, and the result has placeholders for the time to live and the version.
    */
   async #lookUp({ key, leaseMs, timeoutMs }: Load, whole: boolean): Promise<StoredEntry | null> {
     const read = (name: string) =>
@@ -223,9 +231,10 @@ export class Loads {
   }
 
   /**
-   * Runs `write`, which changes `keys`, the keys with some tags, or any key (`null`). Before and
-   * after it, the loads in progress and the near cache entries of these keys are dropped, because
-   * they may have the replaced value.
+   * Runs `write` and discards what it makes outdated. `keys` says what the write changes: a list of
+   * keys, all keys with certain tags, or any key (`null`). The loads in progress and the near cache
+   * entries of these keys are dropped before and after the write, because they may hold the old
+   * value.
    */
   async endedBy<T>(
     keys: readonly Key[] | { readonly tags: readonly Key[] } | null,
@@ -233,7 +242,8 @@ export class Loads {
   ): Promise<T> {
     const end = (): void => {
       if (this.#near !== null) {
-        // The near cache does not know the tags of its values.
+        // An invalidation by tag clears the whole near cache, which does not know the tags of its
+        // values.
         if (keys === null || 'tags' in keys) this.#near.drop(null)
         else for (const key of keys) this.#near.drop(key)
       }
@@ -262,8 +272,9 @@ function noError(error: unknown): undefined {
 }
 
 /**
- * Returns `null` for a timeout, so that the caller asks again after a slow failover. Handles other
- * errors like `noError`.
+ * Handles an error of a lease request. Returns `null` for a timeout, so that the caller asks again
+ * after a slow failover. Returns `undefined` for other errors of the cache, and rethrows anything
+ * else.
  */
 function timeoutAsNull(error: unknown): null | undefined {
   return error instanceof TimeoutError ? null : noError(error)

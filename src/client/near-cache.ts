@@ -49,7 +49,8 @@ export class NearCache implements ConnectionOwner {
   #state: 'idle' | 'connecting' | 'tracking' | 'closed' = 'idle'
   #connection: Connection | null = null
   /**
-   * When the last answered PING was sent. All changes that the member knew of by then have arrived.
+   * The time at which the last answered PING was sent. Replies arrive in order, so all
+   * invalidations that the member had sent by then have been received.
    */
   #confirmedMs = 0
   #timer: Timer | null = null
@@ -60,7 +61,7 @@ export class NearCache implements ConnectionOwner {
     this.#backoff = new Backoff(RECONNECT, settings.random)
   }
 
-  /** Number of reads without a request. */
+  /** The number of reads that were answered from memory, without a request to the server. */
   get hits(): number {
     return this.#hits
   }
@@ -97,7 +98,8 @@ export class NearCache implements ConnectionOwner {
   }
 
   /**
-   * Drops a key, or all keys for `null`. Must be called before and after each write of this client.
+   * Removes a key from the near cache, or all keys if `key` is `null`. The client must call this
+   * before and after each of its own writes.
    */
   drop(key: string | Uint8Array | null): void {
     if (key === null) {

@@ -13,12 +13,12 @@ export interface Credentials {
 export interface TlsOptions {
   /** CA certificates in PEM. Default: those of Node.js. */
   readonly ca?: string | Buffer
-  /** Certificate of the client with its key, in PEM, if the server asks for one. */
+  /** The client's certificate and its private key in PEM, for a server that requires mutual TLS. */
   readonly cert?: string | Buffer
   readonly key?: string | Buffer
   /**
-   * Name that all members have in their certificates, such as that of their Service. Default: the
-   * host of each address.
+   * The name that the server's certificate must have. All members must share it, so it is typically
+   * the name of their Kubernetes Service. Default: the host of each address.
    */
   readonly servername?: string
 }
@@ -30,9 +30,9 @@ export interface TlsOptions {
  */
 export type Acknowledgement = 'local' | 'replica' | 'all'
 
-/** A call that has ended. */
+/** The description of a completed call, which is passed to the option `onCall`. */
 export interface FinishedCall {
-  /** The name of its first command, such as `GET`. */
+  /** The name of the call's first command, such as `GET`. */
   readonly command: string
   readonly durationMs: number
   /** The error that the caller received, or null. */
@@ -65,25 +65,26 @@ export interface ClientOptions {
   /** Turns TLS on. */
   readonly tls?: TlsOptions
   /**
-   * When the writes of this client are acknowledged. Use a second client for writes with another
-   * setting. Default: the option `ack` of the server.
+   * Selects which members must have stored a write of this client before the write is acknowledged.
+   * Use a second client for writes that need another setting. Default: the option `ack` of the
+   * server.
    */
   readonly ack?: Acknowledgement
   /**
-   * How old the data may be that this client reads, in ms. A replica that is not older may serve
-   * the read, and the client still reads its own writes. With 0, the primary serves all reads.
-   * Default: the option `maxStaleMs` of the members, and 0 with `near`.
+   * How old the data may be that this client reads, in ms. A replica that lags by no more than this
+   * may serve the read, and the client still reads its own writes. With 0, the primary serves all
+   * reads. Default: the option `maxStaleMs` of the members, and 0 with `near`.
    */
   readonly maxStaleMs?: number
   /** The zone of this client. Reads that accept a replica prefer this zone. Default: none. */
   readonly zone?: string
   /**
-   * Prefixes of keys whose values `get` and its variants keep in the memory of this process. After
-   * a write by another client, they return the old value for less than 2 s. Not together with
-   * `maxStaleMs`. Default: none.
+   * Turns on the near cache for keys with these prefixes: `get` and its variants keep the values in
+   * the memory of this process. After a write by another client, they return the old value for less
+   * than 2 s. Cannot be combined with `maxStaleMs`. Default: none.
    */
   readonly near?: readonly string[]
-  /** Memory for the values of `near`. Default 64 MiB. */
+  /** The memory limit of the near cache (option `near`), in bytes. Default 64 MiB. */
   readonly nearMaxBytes?: number
   /**
    * Called after each request, for logs and metrics. An error that it throws is not caught.
@@ -96,9 +97,9 @@ export interface ClientOptions {
    * of this node. Default false.
    */
   readonly clusterNode?: boolean
-  /** Only tests replace this source of time or randomness. */
+  /** The source of time. Only tests replace it. */
   readonly clock?: Clock
-  /** Only tests replace this source of time or randomness. */
+  /** The source of randomness. Only tests replace it. */
   readonly random?: Random
 }
 
@@ -106,9 +107,11 @@ export interface Settings
   extends Readonly<
     Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall' | 'ack' | 'maxStaleMs' | 'zone'>>
   > {
-  /** `null` means that the option of the same name at the server applies. */
+  /** The acknowledgement mode of writes, or `null` to use the server's option `ack`. */
   readonly ack: Acknowledgement | null
-  /** `null` means that the option of the same name at the server applies. */
+  /**
+   * How old the data of a read may be, in ms, or `null` to use the server's option `maxStaleMs`.
+   */
   readonly maxStaleMs: number | null
   readonly zone: string | null
   readonly addresses: readonly Address[]
@@ -170,7 +173,8 @@ export function readOptions(options: ClientOptions): Settings {
   ) {
     throw new RangeError('near must be a list of prefixes, none of which begins with another')
   }
-  // A replica could return a value that was replaced before its change was reported.
+  // The near cache must read from primaries. A lagging replica could return an old value after the
+  // invalidation for it has arrived, and that value would then stay cached.
   if (near.length > 0 && maxStaleMs) throw new RangeError('near and maxStaleMs exclude each other')
   const limitMs = maxStaleMs ?? (near.length > 0 ? 0 : null)
   if (typeof zone !== 'string') throw new TypeError('zone must be a string')
@@ -201,7 +205,10 @@ function checkAuth(auth: Credentials): Credentials {
   return auth
 }
 
-/** Describes a wrong argument. A string is not shown, because it can be a value or a password. */
+/**
+ * Describes an invalid argument for an error message. The content of a string is left out, because
+ * it can be a cached value or a password.
+ */
 function describe(value: unknown): string {
   if (typeof value === 'number' || value === null || value === undefined) return String(value)
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
@@ -216,21 +223,27 @@ export function checkObject<T extends object>(options: T): T {
   return options
 }
 
-/** Throws `TypeError` for anything but a key, such as a numeric ID. */
+/**
+ * Returns `key` if it is a string or a Uint8Array. Throws `TypeError` for anything else, for
+ * example a number.
+ */
 export function checkKey(key: string | Uint8Array): string | Uint8Array {
   if (typeof key === 'string' || key instanceof Uint8Array) return key
   throw new TypeError(`a key is a string or a Uint8Array, not ${describe(key)}`)
 }
 
-/** Throws `TypeError` for anything but a signal, such as its `AbortController`. */
+/**
+ * Throws `TypeError` if `signal` is given but is not an `AbortSignal`. A common mistake is to pass
+ * the `AbortController` instead.
+ */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
     throw new TypeError('signal must be an AbortSignal')
 }
 
 /**
- * Throws `TypeError` if any unknown options are left. A misspelt option would otherwise have no
- * effect.
+ * Throws `TypeError` if `options` has any property. Callers pass what remains after they have taken
+ * out the known options, so that a misspelt option is not silently ignored.
  */
 export function refuseUnknown(options: object): void {
   for (const name in options) {
@@ -260,12 +273,14 @@ export function checkTags<T>(tags: readonly T[]): readonly T[] {
   return tags
 }
 
-/** Arguments of SET for tags. */
+/** Returns the arguments of SET that attach `tags` to the value. */
 export function tagWords<T>(tags: readonly T[] = []): (T | string | number)[] {
   return checkTags(tags).length === 0 ? [] : ['TAGS', tags.length, ...tags]
 }
 
-/** Arguments of SET for a time to live. */
+/**
+ * Returns the arguments of SET that give the value a time to live, or none if `ttlMs` is undefined.
+ */
 export function expiryWords(ttlMs: number | undefined): (string | number)[] {
   return ttlMs === undefined ? [] : ['PX', checkTtl(ttlMs)]
 }

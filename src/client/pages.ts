@@ -16,7 +16,10 @@ export interface WalkOptions extends CallOptions {
 export interface SearchOptions extends WalkOptions {
   readonly prefix?: string | Uint8Array | undefined
   readonly suffix?: string | Uint8Array | undefined
-  /** Only keys that sort after this one. The last key of a result selects the next page. */
+  /**
+   * Returns only keys that sort after this key. To get the next page, pass the last key of the
+   * previous result.
+   */
   readonly after?: string | Uint8Array | undefined
   /** Maximum number of keys. */
   readonly limit?: number | undefined
@@ -46,7 +49,7 @@ export async function* search(
   if (suffix !== undefined) words.push('SUFFIX', suffix)
   if (values) words.push('VALUES')
   const itemsPerKey = values ? 2 : 1
-  // A cursor is a key in base64url.
+  // The cursor of SEARCH is the key after which the page starts, encoded in base64url.
   let from: Argument[] = after === undefined ? [] : ['CURSOR', Buffer.from(after).toString('base64url')]
   while (left > 0) {
     const page = pageOf(await sender.one([...words, 'LIMIT', Math.min(left, most), ...from], READ, call))

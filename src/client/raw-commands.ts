@@ -57,8 +57,9 @@ export function natureOf(commands: readonly (readonly Argument[])[], idempotent:
 }
 
 /**
- * Returns all arguments, because any of them may be a key, or `null` if the commands may change all
- * keys.
+ * Returns the keys that the commands may change. These are all their arguments, because the client
+ * does not know which arguments are keys. Returns `null` for FLUSH and INVALIDATE commands, which
+ * may change any key.
  */
 export function keysOf(commands: readonly (readonly Argument[])[]): (string | Uint8Array)[] | null {
   if (commands.some(([name]) => /^(FLUSH|INVALIDATE)/.test(upper(name)))) return null

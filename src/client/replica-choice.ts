@@ -1,11 +1,11 @@
 /**
- * Replica choice: which member answers a read that accepts old data.
+ * Replica choice: selects the member for a read that accepts stale data.
  *
  * The reads of a slot go round-robin to the members that have a copy, or to those of them in the
  * client's zone. CLUSTER COPIES tells which ones these are.
  *
- * The client reads its own writes. A replica has every write that is older than the limit, so the
- * reads of a slot go to its primary from the start of a write until that long after its end.
+ * The client reads its own writes. A replica may lack the writes of the last `maxStaleMs`. So the
+ * reads of a slot go to its primary from the start of a write until `maxStaleMs` after its end.
  */
 import type { Settings } from './options.ts'
 import { arrayOf, bytesOf } from './reply-shape.ts'
@@ -37,7 +37,10 @@ export class ReplicaChoice {
   /** Caches the members that may serve each slot, until `use` receives a new list of copies. */
   readonly #candidates = new Map<number, readonly Member[]>()
   #holders: readonly Holder[] = []
-  /** The highest default limit of any member, in ms. */
+  /**
+   * The highest `maxStaleMs` option that any member has reported, in ms. It applies if the client
+   * sets no limit of its own.
+   */
   #defaultMs = 0
   #reads = 0
 
@@ -55,7 +58,7 @@ export class ReplicaChoice {
     this.#defaultMs = Math.max(this.#defaultMs, maxStaleMs)
   }
 
-  /** Reads the reply to CLUSTER COPIES. */
+  /** Stores which members have a copy of which slots, from the reply to CLUSTER COPIES. */
   use(reply: Reply | undefined, map: SlotMap | null): void {
     this.#candidates.clear()
     this.#holders = arrayOf(reply).flatMap((holder) => {

@@ -12,7 +12,7 @@ export function bytesOf(reply: Reply | undefined): Buffer {
   throw unexpected('a value')
 }
 
-/** Integers above 2^53 lose precision. */
+/** Returns an integer reply as a number, which loses precision above 2^53. */
 export function numberOf(reply: Reply | undefined): number {
   if (typeof reply === 'number' || typeof reply === 'bigint') return Number(reply)
   throw unexpected('an integer')

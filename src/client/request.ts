@@ -28,9 +28,12 @@ export interface RequestOptions {
   /** Time limit for all attempts together. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** The key of all commands, if they have the same one. */
+  /**
+   * The key that all commands of the request use, if there is exactly one. The request is routed by
+   * it.
+   */
   readonly key?: string | Uint8Array
-  /** If true, the request fails immediately instead of waiting for a member that does not reply. */
+  /** If true, the request fails immediately instead of waiting for an unresponsive member. */
   readonly impatient?: boolean
   /** True for an internal request of the client, which does not keep the process running. */
   readonly background?: boolean
@@ -46,7 +49,7 @@ export class Request {
   failures = 0
   /** The error of the last attempt, for the message of a timeout. */
   lastError: Error | null = null
-  /** True once a member has replied that another one serves the key. */
+  /** True once the request has been redirected with MOVED or ASK. */
   redirected = false
   /** Called once when the promise is settled. */
   onSettled: (() => void) | null = null
@@ -82,8 +85,8 @@ export class Request {
       const waitingFor = this.#sent ? 'the response' : 'a connection'
       this.fail(new TimeoutError(timeoutMs, waitingFor, this.touched, this.lastError ?? undefined))
     }
-    // Only this timer keeps the process running. So the process can end when there are no calls,
-    // even with open connections.
+    // Only the timer of a request keeps the process running; sockets do not. So the process can
+    // exit when no call is in progress, even with open connections.
     this.#timer = clock.after(timeoutMs, expire, options.background !== true)
     if (signal?.aborted) this.#onAbort()
     else signal?.addEventListener('abort', this.#onAbort, { once: true })
@@ -98,7 +101,10 @@ export class Request {
     return this.effect !== 'read' && (this.#mayHaveRun || this.#sent) ? 'maybe' : 'no'
   }
 
-  /** Whether a retry does no harm. */
+  /**
+   * True if the request can be retried safely: it is idempotent, or no earlier attempt can have
+   * been executed.
+   */
   get repeatable(): boolean {
     return this.effect !== 'once' || !this.#mayHaveRun
   }
@@ -131,7 +137,10 @@ export class Request {
     this.#mayHaveRun ||= this.#flushed
   }
 
-  /** Records a reply that says that the outcome of this attempt is unknown. */
+  /**
+   * Records that this attempt may have been executed, because the server has replied that it does
+   * not know the outcome.
+   */
   doubted(): void {
     this.#mayHaveRun = true
   }
@@ -141,8 +150,8 @@ export class Request {
   }
 
   /**
-   * If any attempt of a write has an unknown outcome, the request fails with `OutcomeUnknownError`,
-   * unless `error` already says so.
+   * Rejects the request with `error`. If the request is a write that may have been executed, and
+   * `error` does not tell the caller so, `error` is wrapped in an `OutcomeUnknownError`.
    */
   fail(error: Error): void {
     const saysSo =

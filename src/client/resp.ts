@@ -15,7 +15,10 @@ import { ProtocolError, type ServerError, serverErrorOf } from './errors.ts'
 /** One argument of a command. Strings are sent as UTF-8. */
 export type Argument = string | number | bigint | Uint8Array
 
-/** A reply. Integers above 2^53 are bigint. Errors in arrays are elements. */
+/**
+ * A decoded reply. An integer above 2^53 is a bigint. An error inside an array is a `ServerError`
+ * element of that array.
+ */
 export type Reply = string | number | bigint | Buffer | null | ServerError | Reply[]
 
 interface Frame {
@@ -25,14 +28,17 @@ interface Frame {
   readonly pushed: boolean
 }
 
-/** Limit for a reply with all its elements. A value has at most 32 MiB. */
+/**
+ * The size limit of one reply, including all its elements. For comparison, a single value has at
+ * most 32 MiB.
+ */
 const MAX_REPLY_BYTES = 256 * 1024 * 1024
 const MAX_LINE_BYTES = 64 * 1024
 const MAX_DEPTH = 8
 const CR = 0x0d
 const LF = 0x0a
 const LINE_END_BYTES = 2
-/** The type, length, version and checksum around a dumped string. */
+/** The bytes that DUMP adds around a string value: type, length, version and checksum. */
 const DUMP_FRAME_BYTES = 16
 const EMPTY = Buffer.alloc(0)
 const INTEGER = /^[+-]?\d{1,19}$/
@@ -40,7 +46,10 @@ const LENGTH = /^(?:-1|\d{1,10})$/
 
 export interface Payload {
   readonly bytes: Buffer
-  /** Length of the longest argument. For RESTORE, without the bytes that DUMP adds to a value. */
+  /**
+   * The length of the longest argument, which is checked against the server's limit for values. For
+   * RESTORE, the bytes that DUMP has added around the value are not counted.
+   */
   readonly longestBytes: number
 }
 
@@ -114,7 +123,8 @@ export class ReplyDecoder {
   #replyBytes = 0
 
   /**
-   * `push` calls `onReply` for each complete reply, in order, and `onPush` for each push message.
+   * Creates a decoder that calls `onReply` for each complete reply, in order, and `onPush` for each
+   * RESP3 push message.
    */
   constructor(
     onReply: (reply: Reply) => void,
@@ -221,8 +231,8 @@ export class ReplyDecoder {
   }
 
   /**
-   * Adds a complete value to the innermost array, which may complete further arrays. A value
-   * outside arrays is a reply.
+   * Adds a complete value to the innermost array, which may complete further arrays. A value that
+   * is not inside an array is passed on as a complete reply.
    */
   #emit(value: Reply): void {
     let whole = value

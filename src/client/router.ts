@@ -33,14 +33,14 @@ import { ReplicaChoice } from './replica-choice.ts'
 import type { Request } from './request.ts'
 import { type Member, readSlotMap, type SlotMap } from './slot-map.ts'
 
-/** Counters since the start. */
+/** Counters of connections and retries since the client was created. */
 export interface ConnectionCounters {
   /** Currently open connections. */
   readonly connections: number
   readonly opened: number
   /** Connections closed by the server or by an error. */
   readonly lost: number
-  /** Attempts after the first. */
+  /** The number of retries of all requests. First attempts are not counted. */
   readonly retries: number
 }
 
@@ -57,10 +57,16 @@ const MAP_AGE_MS = 300_000
  * of a new replica.
  */
 const COPIES_AGE_MS = 30_000
-/** Minimum interval between two reads of the slot map while it may be wrong. */
+/**
+ * The minimum interval between two requests for the slot map while the client suspects that its map
+ * is outdated.
+ */
 const MAP_PAUSE_MS = 500
 const REDIRECTS = new Set(['MOVED', 'ASK'])
-/** The id of a lane that belongs to no member. */
+/**
+ * The key in `#lanes` of the spare lane: an extra connection that is opened only to fetch the slot
+ * map when the other connections are silent.
+ */
 const SPARE = 'spare'
 const OWNERS = ['CLUSTER', 'OWNERS']
 const COPIES = ['CLUSTER', 'COPIES']
@@ -71,8 +77,9 @@ export class Router implements ConnectionOwner {
   readonly #shared: Lane
   readonly #replicas: ReplicaChoice
   /**
-   * The lanes of members, by `runId`. Writes that wait for replicas, and reads from replicas, have
-   * separate lanes with a suffix.
+   * The lane (request queue and connection) of each member, by the member's `runId`. Writes that
+   * wait for replicas and reads from replicas have separate lanes, whose keys are the `runId` with
+   * a suffix.
    */
   readonly #lanes = new Map<string, Lane>()
   readonly #connections = new Set<Connection>()
@@ -146,8 +153,8 @@ export class Router implements ConnectionOwner {
     if (reply.touched === 'maybe') request.doubted()
     if (REDIRECTS.has(reply.replyCode) && !request.redirected) {
       request.redirected = true
-      // The member may be about to stop, so its lane is not used until the slot map has been read
-      // again.
+      // A member that redirects may be about to stop, so its lane is not used until the slot map
+      // has been read again.
       const lane = this.#laneWith(connection)
       if (lane !== undefined) lane.usable = false
       lane?.retire()
@@ -202,7 +209,10 @@ export class Router implements ConnectionOwner {
     return lane.usable && lane.connection?.silent === false ? lane : undefined
   }
 
-  /** Requests use the shared lane until the lane of their member is connected. */
+  /**
+   * Returns the lane of the member that serves the request's key. Returns the shared lane if that
+   * member is unknown or its lane is not connected yet.
+   */
   #laneOf({ key, redirected, effect }: Request): Lane {
     const member = key === undefined || redirected ? undefined : this.#map?.ownerOf(key)
     if (member === undefined) return this.#shared
@@ -214,8 +224,9 @@ export class Router implements ConnectionOwner {
   }
 
   #openLane(member: Member, acceptsReplicas: boolean = false): Lane {
-    // After the connection to the member is lost, the lane uses the configured addresses, because
-    // other members know the new primary.
+    // Only the lane's first connection goes directly to the member. If that connection is lost, the
+    // member may be dead, so the lane reconnects through the configured addresses: any other member
+    // can forward requests to the new primary.
     let straight = member.online
     const lane = new Lane(member, this.#settings, this.#backoff, () => {
       const to = straight ? member : null
@@ -284,21 +295,27 @@ export class Router implements ConnectionOwner {
     )
   }
 
-  /** The slot map may be wrong, so it is read again, but not too often. */
+  /**
+   * Schedules an early refresh of the slot map, which may be outdated. The refresh is at least
+   * `MAP_PAUSE_MS` after the previous one.
+   */
   #doubtMap(): void {
     this.#mapDueMs = Math.min(this.#mapDueMs, this.#mapReadMs + MAP_PAUSE_MS)
   }
 
-  /** Returns an open connection that is not silent, which can be asked for the slot map. */
+  /**
+   * Returns an open connection whose member still responds, so that it can be asked for the slot
+   * map.
+   */
   #answering(): Connection | undefined {
     const lanes = [this.#shared, ...this.#lanes.values()]
     return lanes.find(({ connection }) => connection?.silent === false)?.connection ?? undefined
   }
 
   /**
-   * Opens one more connection. Behind a Service, all connections can lead to the same member. If
-   * that member is silent, only a connection to another member can report its death. The spare lane
-   * is closed when the next slot map arrives.
+   * Opens a spare connection to fetch the slot map. Behind a Kubernetes Service, all existing
+   * connections can lead to the same member. If that member stops responding, only another member
+   * can report that it is dead. The spare connection is closed when the next slot map arrives.
    */
   #openSpareLane(): void {
     const lane = this.#lanes.get(SPARE) ?? new Lane(null, this.#settings, this.#backoff, () => this.#connect(null))
@@ -323,8 +340,8 @@ export class Router implements ConnectionOwner {
         this.#replicas.use(copies instanceof ServerError ? [] : copies, this.#map)
       })
       .catch((error: unknown) => {
-        // An error reply means that the server lacks the command, as Redis does. Only other errors
-        // are a reason to ask again soon.
+        // An error reply means that the server does not support CLUSTER OWNERS (Redis, for
+        // example), so asking again would not help. After any other error, ask again soon.
         if (!(error instanceof ServerError)) this.#doubtMap()
       })
   }
@@ -334,13 +351,14 @@ export class Router implements ConnectionOwner {
     const quiet = ![...this.#connections].some(({ silent }) => silent)
     for (const [id, lane] of this.#lanes) {
       const member = map?.members.get(lane.member?.runId ?? '')
-      // A lane that uses another member's address is replaced by a direct one, but not during an
-      // outage.
+      // If a member's lane is connected to a different member, drop the lane, so that the next
+      // request connects directly. Do not do that while any connection is silent.
       const detour = member?.online === true && lane.connection?.runId !== member.runId
       if ((member === undefined || !lane.usable || (quiet && detour)) && lane.retire()) this.#lanes.delete(id)
     }
     for (const connection of this.#connections) {
-      // A process that was replaced by a restart is missing from the map, and counts as dead too.
+      // A server process that is missing from the slot map has been replaced by a restart, so it
+      // counts as dead, like a member that is marked offline.
       const isDead = map !== null && connection.greeted && map.members.get(connection.runId)?.online !== true
       if (isDead && connection.silent) {
         connection.destroy(

@@ -38,9 +38,12 @@ export type Command = readonly Argument[]
 /** The properties of a request that the router needs. */
 export interface Nature {
   readonly effect: Effect
-  /** The key of all commands, if they have the same one. */
+  /**
+   * The key that all commands of the request use, if there is exactly one. The request is routed by
+   * it.
+   */
   readonly key?: string | Uint8Array
-  /** If true, the request fails immediately instead of waiting for a member that does not reply. */
+  /** If true, the request fails immediately instead of waiting for an unresponsive member. */
   readonly impatient?: boolean
 }
 

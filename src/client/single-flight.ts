@@ -26,9 +26,12 @@ export class SingleFlight<T> {
   readonly #sealed = new WeakSet<AbortController>()
 
   /**
-   * Calls `fetch` unless a load of `key` is already shared. The signal is triggered when the key is
-   * written, or one of the tags is invalidated. After `fetch` has called `seal`, new callers share
-   * its error but not its value: they wait for it, and then share the next load.
+   * Returns the result of the load of `key` that is in progress, or starts a new load by calling
+   * `fetch`. The signal that `fetch` receives is aborted when the key is written or one of `tags`
+   * is invalidated.
+   *
+   * Once `fetch` has called `seal`, its value may be too old for new callers. They wait for it to
+   * end, and then share a new load. If the sealed load fails, they receive its error.
    */
   fly(key: string, fetch: Fetch<T>, tags: Flight<T>['tags'] = []): Promise<T> {
     const underway = this.#flights.get(key)
@@ -49,15 +52,18 @@ export class SingleFlight<T> {
   }
 
   /**
-   * Ends the sharing of the key's load, and aborts its signal. Must be called before and after a
-   * write of the key.
+   * Aborts the signal of the key's load in progress, and makes later callers start a new load. Call
+   * this before and after each write of the key.
    */
   end(key: string): void {
     this.#flights.get(key)?.written.abort()
     this.#flights.delete(key)
   }
 
-  /** Ends the loads with any of these tags, as `idOf` returns them. */
+  /**
+   * Calls `end` for every load that has any of the given tags. `ids` are the tags, converted with
+   * `idOf`.
+   */
   endTagged(ids: readonly string[]): void {
     for (const [key, { tags }] of this.#flights) if (tags.some((tag) => ids.includes(idOf(tag)))) this.end(key)
   }

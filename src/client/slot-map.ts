@@ -10,9 +10,12 @@ import type { Reply } from './resp.ts'
 export interface Member {
   /** The `run_id` of the member's process, which changes with each start. */
   readonly runId: string
-  /** The port for cluster clients, which redirects requests for keys of other members. */
+  /**
+   * The address of the member's port for Redis Cluster clients. That port redirects requests for
+   * keys of other members.
+   */
   readonly address: Address
-  /** False if the other members have declared it dead. */
+  /** False if the cluster has declared the member dead. */
   readonly online: boolean
 }
 
