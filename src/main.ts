@@ -45,7 +45,8 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
   let stopping = false
   const stop = (): void => {
     if (server === null) {
-      // The member has not joined, so it has no slots to transfer.
+      // The signal came before the member joined the cluster, so there are no slots to hand over
+      // and the process can exit at once.
       logger.info({}, 'stopped before the start was complete')
       process.exit(0)
     }
@@ -67,7 +68,8 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     )
   }
   whenAskedToStop(stop)
-  // Handles a signal that arrived while the modules were loaded.
+  // Yield to the event loop once, so that a stop signal that arrived while the modules were loading
+  // is handled before the server starts.
   await new Promise(setImmediate)
   for (const sentence of advice) logger.warn({}, sentence)
   const replaced = (): void => {

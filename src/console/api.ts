@@ -38,14 +38,18 @@ export async function getJson<T>(path: string, timeoutMs: number = TIMEOUT_MS): 
   return response.json() as Promise<T>
 }
 
-/** The address of a view in this page: `#keys/user:`, or `#keys:2/user:` for database 2. */
+/**
+ * Returns the link to a view of the console, as a URL fragment: `#keys/user:`, or `#keys:2/user:`
+ * for database 2.
+ */
 export function viewLink(view: string, database: number, argument: string = ''): string {
   return `#${view}${database === 0 ? '' : `:${database}`}${argument === '' ? '' : `/${encodeURIComponent(argument)}`}`
 }
 
 /**
- * The path and the query of a key below `route`. Throws `ApiError` if the request would reach
- * another route: a browser sends `/explain/..` as `/`, which returns all entries.
+ * Returns the URL path and query that address `key` under `route`. Throws `ApiError` if that URL
+ * would reach another route. For example, a browser normalizes `/explain/..` to `/`, which returns
+ * all entries.
  */
 export function keyPath(route: '/explain' | '/v1', database: number, key: string): string {
   const path = `${route}/${encodeURIComponent(key)}`

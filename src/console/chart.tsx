@@ -14,7 +14,7 @@ export interface ChartLine {
   readonly name: string
   readonly values: Line
   readonly dash?: readonly number[]
-  /** The number of the member whose colour the line has. */
+  /** The number of the member that the line belongs to. It selects the colour of the line. */
   readonly member?: number
   /** True if the line shows a limit instead of a measurement. */
   readonly isLimit?: boolean
@@ -36,7 +36,7 @@ export interface ChartProps {
   readonly format: (value: number) => string
   /** The times of member failures in ms since 1970, which are drawn as vertical lines. */
   readonly marks: readonly number[]
-  /** Index of the time to show, or `null`. */
+  /** The index in `times` at which the cursor is drawn, or `null` for no cursor. */
   readonly cursor: number | null
   readonly onCursor: (index: number | null) => void
 }
@@ -142,7 +142,10 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
   }
 }
 
-/** Returns the value of a colour token. Canvases do not know CSS variables. */
+/**
+ * Returns a function that resolves a CSS colour variable to its current value, because a canvas
+ * cannot use CSS variables.
+ */
 function colours(element: HTMLElement): (token: string) => string {
   const probe = document.createElement('i')
   element.append(probe)
@@ -152,7 +155,10 @@ function colours(element: HTMLElement): (token: string) => string {
   }
 }
 
-/** Writes the names at the ends of the lines, far enough apart to be legible. */
+/**
+ * Draws the name of each line at its right end, and moves the names apart so that they do not
+ * overlap.
+ */
 function drawNames(plot: uPlot, { lines }: ChartProps, colour: (token: string) => string): void {
   const { ctx, bbox } = plot
   const ratio = devicePixelRatio
@@ -186,7 +192,7 @@ function drawNames(plot: uPlot, { lines }: ChartProps, colour: (token: string) =
   ctx.restore()
 }
 
-/** Draws the cursor and the failures. */
+/** Draws vertical lines at the cursor and at the times when members failed. */
 function drawMarks(plot: uPlot, { marks, times, cursor }: ChartProps, colour: (token: string) => string): void {
   const { ctx, bbox } = plot
   const ratio = devicePixelRatio

@@ -1,4 +1,4 @@
-/** The charts of the last 15 minutes. All of them show the same time. */
+/** The charts of the last 15 minutes. All charts share one time axis and one cursor. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { bytes, clock, milliseconds, percent, short, whole } from '../lib/format.ts'
@@ -14,7 +14,7 @@ const DASHES: readonly (readonly number[] | undefined)[] = [undefined, [5, 2], [
 
 interface Measure {
   readonly title: string
-  /** The title if there is a line for each member. */
+  /** The title of the chart when it shows one line for each member. */
   readonly memberTitle: string
   readonly format: (value: number) => string
   readonly axis?: (value: number) => string
@@ -23,7 +23,8 @@ interface Measure {
   readonly of: (history: History, name: string) => Line
   readonly scale: (lines: readonly Line[]) => Scale
   /**
-   * Returns the sum that is shown next to the title. Without it, the value of each line is shown.
+   * Returns the total that is shown next to the chart's title. If this function is missing, the
+   * value of each line is shown there instead.
    */
   readonly total?: (history: History) => Line
 }
@@ -187,7 +188,10 @@ interface ShownValue {
   readonly text: string
 }
 
-/** The values at the cursor, or the latest ones. */
+/**
+ * Returns the values that are shown next to a chart's title: those at the cursor, or the latest
+ * ones if there is no cursor.
+ */
 function valuesOf(
   measure: Measure,
   lines: readonly ChartLine[],

@@ -1,4 +1,7 @@
-/** Deletes all keys with a prefix, in parts, after a preview of their number. */
+/**
+ * The dialog that deletes all keys with a prefix. It first shows how many keys match, and then
+ * deletes them in batches.
+ */
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { whole } from '../lib/format.ts'
@@ -13,7 +16,9 @@ const EXAMPLES = 5
 interface DeleteAllProps {
   readonly database: number
   readonly prefix: string
-  /** The first keys and their number. */
+  /**
+   * The result of the search for the prefix: the first matching keys, and the number of matches.
+   */
   readonly found: KeyList
   readonly onDeleted: () => void
 }

@@ -1,4 +1,7 @@
-/** Explain: why one key is missing, and why reads miss in general. It never reads a value. */
+/**
+ * The Explain view: shows why a given key is missing, and the reasons for all recent misses. The
+ * view never reads a value.
+ */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { clock, whole } from '../lib/format.ts'
@@ -24,7 +27,7 @@ export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
   unknown: 'No trace',
 }
 
-/** What helps if most misses have this reason. */
+/** The advice that is shown to the user, by the most frequent reason for misses. */
 const ADVICE: Readonly<Record<MissReason, string>> = {
   evicted: 'The cache is too small for the keys that are read. Top shows which prefix fills it.',
   expired: 'Keys are still read after their time to live. A longer one gives more hits.',

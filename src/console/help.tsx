@@ -20,7 +20,10 @@ function areOn(): boolean {
   return localStorage.getItem(STORED) !== 'off'
 }
 
-/** Calls the function of a key that is pressed outside of text fields and dialogs. */
+/**
+ * Registers keyboard shortcuts: `actions` maps the name of a keyboard key to its handler. Key
+ * presses in text fields and dialogs are ignored.
+ */
 export function useShortcuts(actions: Readonly<Record<string, (event: KeyboardEvent) => void>>): void {
   const latest = useRef(actions)
   latest.current = actions

@@ -1,17 +1,18 @@
 /**
- * The history of all members as lines of charts. The browser asks only for new samples and keeps
- * the others.
+ * History: the recent metric samples of all members, as lines for the charts. The browser keeps the
+ * samples that it has, and requests only new ones.
  */
 import type { Sample } from '../observability/overview/history.ts'
 import type { Overview } from '../observability/overview/overview-types.ts'
 
 /**
- * The number of sampling steps in a chart. The latest step is not shown, because some members may
- * not have sampled it yet.
+ * The number of sampling intervals that a chart shows. The latest interval is left out, because
+ * some members may not have sampled it yet.
  */
 const SAMPLES = 180
 /**
- * Each request asks for this many of the latest steps again, because they may have been incomplete.
+ * Each request fetches this many of the latest sampling intervals again, because the samples of
+ * some members may have been missing last time.
  */
 const OVERLAP = 2
 
@@ -19,18 +20,21 @@ const OVERLAP = 2
 export type Line = readonly (number | null)[]
 
 export class History {
-  /** The samples of each member by step. */
+  /** The metric samples by member name, and then by the number of their sampling interval. */
   readonly #members = new Map<string, Map<number, Sample>>()
   #figures: readonly string[] = []
   #last = 0
   #stepMs = 1
 
-  /** Samples after this step are missing or may be incomplete. */
+  /**
+   * The number of the last sampling interval whose samples are complete. The next request asks for
+   * the intervals after it.
+   */
   get knownStep(): number {
     return Math.max(0, this.#last - OVERLAP)
   }
 
-  /** The time of each step in ms since 1970. */
+  /** The time of each sampling interval of the charts, in ms since 1970. */
   get times(): number[] {
     return Array.from({ length: SAMPLES }, (_, i) => (this.#last - SAMPLES + i) * this.#stepMs)
   }
@@ -51,24 +55,27 @@ export class History {
       if (!members.some((member) => member.name === name)) this.#members.delete(name)
   }
 
-  /** Returns the line of one figure for the member `name`. */
+  /** Returns the chart line of the metric `figure` for the member `name`. */
   of(name: string, figure: string): Line {
     const at = this.#figures.indexOf(figure) + 1
     const samples = this.#members.get(name)
     return this.#each((step) => samples?.get(step)?.[at] ?? null)
   }
 
-  /** Returns the line of the sum of the figures over all members. */
+  /** Returns a chart line with the sum of the given metrics over all members. */
   sum(...figures: readonly string[]): Line {
     return this.#merge(figures, (values) => values.reduce((sum, value) => sum + value, 0))
   }
 
-  /** Returns how many events the rate `figure` stands for, summed over all members and steps. */
+  /**
+   * Returns the total number of events in the charts' time range, over all members. `figure` names
+   * a metric that is a rate per second.
+   */
   total(figure: string): number {
     return (this.sum(figure).reduce<number>((sum, rate) => sum + (rate ?? 0), 0) * this.#stepMs) / 1000
   }
 
-  /** The highest value of `figure` among the members. */
+  /** Returns a chart line with the highest value of the metric `figure` among the members. */
   max(figure: string): Line {
     return this.#merge([figure], (values) => Math.max(...values))
   }
@@ -89,7 +96,7 @@ export class History {
   }
 }
 
-/** Returns `part / whole` for each step, with a gap where `whole` is 0. */
+/** Divides one chart line by another, point by point. The result has a gap where `whole` is 0. */
 export function share(part: Line, whole: Line): Line {
   return part.map((value, i) => (value === null || !whole[i] ? null : value / whole[i]))
 }

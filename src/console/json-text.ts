@@ -18,7 +18,7 @@ export function sourceTree(json: string): SourceTree {
 
 /**
  * Takes the truncated beginning of a JSON array or object, and returns its complete items as valid
- * JSON. Returns `null` if there is none.
+ * JSON. Returns `null` if no item is complete.
  */
 export function firstItems(start: string): string | null {
   let depth = 0

@@ -1,4 +1,7 @@
-/** The selected key: where it is, what is stored under it, and changes of it. */
+/**
+ * The panel for the selected key: shows which members hold the key and what its value is, and lets
+ * the user edit or delete it.
+ */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { bytes, clock, span, whole } from '../lib/format.ts'
@@ -9,15 +12,17 @@ import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
 /**
- * The tags that the header `Cache-Tag` can carry. An edit must send the tags again, so a value with
- * other tags cannot be edited.
+ * Matches a tag that can be sent in the HTTP header `Cache-Tag`. Saving an edit must send the
+ * value's tags again, so a value with any other tag cannot be edited.
  */
 const PLAIN_TAG = /^[!-+\--~]+$/
 
 interface Loaded {
   readonly name: string
   readonly facts: KeyExplanation
-  /** When `facts` arrived, by the browser's `Date.now()`. */
+  /**
+   * The time at which the description of the key (`facts`) arrived, by the browser's `Date.now()`.
+   */
   readonly heardMs: number
   readonly value: ShownValue | null
 }
@@ -44,7 +49,8 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       let failure = ''
       try {
         const facts = await getJson<KeyExplanation>(keyPath('/explain', database, wanted))
-        // The facts are shown even if the value cannot be read.
+        // Set the result before reading the value, so that the key's description is shown even if
+        // that read fails.
         result = { name: wanted, facts, heardMs: Date.now(), value: null }
         if (facts.value !== null)
           result = {
@@ -75,7 +81,9 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
     )
   }
   const shown = loaded?.name === name ? loaded : null
-  /** Sends a change. Shows the error if it is refused. */
+  /**
+   * Sends a request that modifies or deletes the key, and shows the error if the server refuses it.
+   */
   const change = async (options: RequestInit, query: string, done: () => void): Promise<void> => {
     try {
       await request(keyPath('/v1', database, name) + query, {

@@ -1,4 +1,7 @@
-/** Keys: search while typing, and the key that is selected. */
+/**
+ * The Keys view: a list of keys that is searched as the user types, and the details of the selected
+ * key.
+ */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { span, whole } from '../lib/format.ts'
@@ -11,7 +14,7 @@ import { KeyPanel } from './key-panel.tsx'
 import { DatabaseChoice, type MemberNumbers, Switch } from './parts.tsx'
 import { TYPE_NAMES } from './value.tsx'
 
-/** Typing pauses of this length start a search. */
+/** A search starts when the user has stopped typing for this long. */
 const PAUSE_MS = 150
 
 type Match = 'prefix' | 'suffix'
@@ -35,7 +38,7 @@ const NOTHING: Found = {
   databases: [],
 }
 
-/** The view Keys. `argument` is the initial search text. */
+/** Renders the Keys view. `argument` is the initial search text. */
 export function KeysView({
   database,
   argument,

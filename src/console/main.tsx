@@ -1,6 +1,6 @@
 /**
- * The web console. The views are parts of one page, and the address says which one is shown. The
- * page asks the member that served it once a second, unless its tab is hidden.
+ * The web console. All views are in one page, and the URL fragment selects the view. The page polls
+ * the member that served it once a second, unless its tab is hidden.
  */
 import { type JSX, render } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -20,8 +20,8 @@ import { TopView } from './top.tsx'
 
 const INTERVAL_MS = 1000
 /**
- * If the overview takes longer than this, the page stops showing the cluster's health. The member
- * itself waits for the others for up to 2 s.
+ * If the request for the overview takes longer than this, the page stops showing the cluster's
+ * health. The limit is above the 2 s for which the serving member waits for the other members.
  */
 const TIMEOUT_MS = 4000
 
@@ -39,8 +39,8 @@ function addressed(): { readonly view: View; readonly database: number; readonly
 }
 
 /**
- * Decodes a part of the URL, or returns it unchanged if it has a stray `%`, as a URL that was typed
- * by hand can.
+ * Decodes a percent-encoded part of the URL. Returns the text unchanged if it has a stray `%`,
+ * which can happen when a user types the URL.
  */
 function decoded(text: string): string {
   try {

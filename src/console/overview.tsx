@@ -1,4 +1,7 @@
-/** Overview: is every key served, would it survive a failure, and what has happened? */
+/**
+ * The Overview view: shows whether all keys are served, whether they would survive the failure of a
+ * member, and the recent events.
+ */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 import { ago, bytes, clock, milliseconds, percent, tenths, whole } from '../lib/format.ts'
@@ -238,7 +241,8 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
   const dialog = useRef<HTMLDialogElement>(null)
   const hasReplicas = members.length > 1
   const unserved = groups.filter(({ primary }) => primary === null).reduce((sum, { slots }) => sum + slots, 0)
-  // The marks of all rows shrink alike, so that the longest row fits.
+  // All rows of the slot map use the same number of columns: that of the member with the most
+  // marks. So the marks have the same width in every row.
   const columns = Math.max(
     1,
     ...members.map(({ name }) =>

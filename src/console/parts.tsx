@@ -3,8 +3,8 @@ import type { ComponentChildren, JSX } from 'preact'
 import { countOf } from '../lib/words.ts'
 
 /**
- * The number of databases. It is repeated from `model/stored-key.ts`, because that file needs
- * Node.js.
+ * The number of databases. The constant is a copy of the one in `model/stored-key.ts`, which the
+ * browser cannot import because it needs Node.js.
  */
 export const DATABASES = 16
 
@@ -53,7 +53,10 @@ export function Icon({ name }: { readonly name: IconName }): JSX.Element {
   )
 }
 
-/** Members have numbers and colours, which are the same in all views. */
+/**
+ * Gives each member a number, which also selects its colour, so that the member looks the same in
+ * all views.
+ */
 export class MemberNumbers {
   readonly #numbers = new Map<string, number>()
 
@@ -157,7 +160,7 @@ interface SwitchProps<T extends string> {
   readonly onChange: (value: T) => void
 }
 
-/** Buttons of which one is chosen. */
+/** Renders a row of buttons of which exactly one is selected, like radio buttons. */
 export function Switch<T extends string>({ label, options, value, onChange }: SwitchProps<T>): JSX.Element {
   return (
     // biome-ignore lint/a11y/useSemanticElements: browsers lay out fieldsets differently

@@ -12,8 +12,8 @@ interface Polled<Value> {
 
 /**
  * Calls `load` every `intervalMs`, one request at a time. Only the `load` of the first render is
- * used. A refused request is not repeated, because each attempt would ask for the password again
- * and add a line to the audit log.
+ * used. Polling stops after a response with status 401 or 403, because each attempt would ask for
+ * the password again and add a line to the audit log.
  */
 export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number): Polled<Value> {
   const [state, setState] = useState<Polled<Value>>({ value: null, error: null, heardMs: Date.now() })

@@ -6,7 +6,10 @@ function highest(lines: readonly Line[]): number {
   return lines.reduce((most, line) => line.reduce<number>((max, value) => Math.max(max, value ?? 0), most), 0)
 }
 
-/** Returns a scale from 0 to a round multiple of `unit` that covers all values and `least`. */
+/**
+ * Returns a chart scale that starts at 0. Its maximum is a round multiple of `unit`, and is no less
+ * than the highest value and no less than `least`.
+ */
 export function fromZero(lines: readonly Line[], least: number, unit = 1): Scale {
   const wanted = Math.max(least, highest(lines)) / unit
   const power = 10 ** Math.floor(Math.log10(wanted))
@@ -14,13 +17,19 @@ export function fromZero(lines: readonly Line[], least: number, unit = 1): Scale
   return { min: 0, max, ticks: [0, max / 2, max] }
 }
 
-/** Returns a scale from 80 % to 100 %, or from 0 if any value is below 80 %. */
+/**
+ * Returns a chart scale for percentages: from 80 % to 100 %, or from 0 to 100 % if any value is
+ * below 80 %.
+ */
 export function ofShares(lines: readonly Line[]): Scale {
   const isLow = lines.some((line) => line.some((value) => value !== null && value < 0.8))
   return isLow ? { min: 0, max: 1, ticks: [0, 0.5, 1] } : { min: 0.8, max: 1, ticks: [0.8, 0.9, 1] }
 }
 
-/** Returns a logarithmic scale from 0.01 to the power of ten that covers all values and `least`. */
+/**
+ * Returns a logarithmic chart scale that starts at 0.01. Its maximum is the smallest power of ten
+ * that is no less than the highest value and no less than `least`.
+ */
 export function logarithmic(lines: readonly Line[], least: number): Scale {
   const decades = Math.ceil(Math.log10(Math.max(least, highest(lines))))
   const max = 10 ** decades

@@ -16,7 +16,7 @@ export interface Column<Row> {
 interface TableProps<Row> {
   readonly rows: readonly Row[]
   readonly columns: readonly Column<NoInfer<Row>>[]
-  /** Shown instead of a table without rows. */
+  /** The text that is shown instead of the table if there are no rows. */
   readonly empty: string
 }
 

@@ -1,4 +1,7 @@
-/** The theme: that of the system, or one that the user has chosen for this browser. */
+/**
+ * The light or dark theme. It follows the operating system, unless the user has chosen a theme in
+ * this browser.
+ */
 import { useLayoutEffect, useState } from 'preact/hooks'
 
 const THEMES = ['auto', 'light', 'dark'] as const

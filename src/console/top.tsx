@@ -1,4 +1,7 @@
-/** Top: what keeps the cluster busy, and what fills it. */
+/**
+ * The Top view: rankings of what causes the most traffic in the cluster and what uses the most
+ * memory.
+ */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
@@ -12,7 +15,10 @@ import { Refused } from './refused.tsx'
 import { type Column, shareColumn, Table } from './table.tsx'
 
 const INTERVAL_MS = 2000
-/** A prefix gets a note if it has this share of the memory, and no key that expires. */
+/**
+ * The view points out a key prefix if its keys use at least this share of the memory and none of
+ * them expires.
+ */
 const NOTED_MEMORY_SHARE = 1 / 4
 const WARNED_BUFFER_BYTES = 2 ** 20
 const NO_TRAFFIC = 'No key stands out in the last 30 s.'

@@ -1,6 +1,6 @@
 /**
- * Values by kind: JSON and collections as a tree, text, and other bytes in hexadecimal. Of a large
- * value, only the first part is read.
+ * Displays a value according to its type: JSON and collections as a tree, text as it is, and other
+ * bytes in hexadecimal. If a value is large, only its beginning is read.
  */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
@@ -14,7 +14,9 @@ const HEX_BYTES = 512
 const ROW_BYTES = 16
 /** How many items of an object or array are shown at first. */
 const PART = 100
-/** A tree is opened only as far as this number of rows allows. */
+/**
+ * The tree of a value is initially expanded to at most this many rows. The rest starts collapsed.
+ */
 const OPEN_ROWS = 1000
 
 export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
@@ -111,7 +113,7 @@ export function ValueView({ value, database, name }: ValueProps): JSX.Element {
 interface TreeProps {
   readonly value: SourceTree
   readonly name?: string
-  /** The part of `OPEN_ROWS` that this value may use. */
+  /** The number of rows to which this subtree may be expanded initially. */
   readonly rows?: number
 }
 
