@@ -60,14 +60,11 @@ export interface PasswordType {
 
 export type ValueType = IntegerType | SizeType | TextType | ChoiceType<string> | SeedsType | KeysType | PasswordType
 
-/**
- * The syntax of a member's name. The pattern allows 253 characters, as DNS does for a host name.
- * Membership has a lower limit (`MAX_NAME_BYTES`), which it checks when the member starts.
- */
+/** The syntax of a member's name. Gossip messages limit its length (`MAX_NAME_BYTES`). */
 export const MEMBER_NAME: TextType = {
   kind: 'text',
-  pattern: /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/,
-  rule: 'a name of 1 to 253 letters, digits, dots, hyphens and underscores that begins and ends with a letter or digit',
+  pattern: /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$/,
+  rule: 'a name of 1 to 128 letters, digits, dots, hyphens and underscores that begins and ends with a letter or digit',
 }
 
 const SIZE = /^(\d{1,16})(?:\.(\d{1,6}))?\s*([a-z]*)$/i
