@@ -206,7 +206,7 @@ export class Calls implements LinkUser {
       if (!(error instanceof MalformedError)) throw error
       this.#logger.warn(
         { peer: link.peer.name, kind, why: error.message },
-        'connection closed: invalid request from a member',
+        'refused an invalid request from a member',
       )
       if (shape === Shape.Call) fail()
     }
