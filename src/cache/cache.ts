@@ -57,7 +57,10 @@ export interface SetRequest {
 /** Executes one operation of a script or transaction synchronously, and returns its outcome. */
 export type Execute = (operation: Operation) => Outcome
 
-/** Executes an encoded atomic request in a database, like `AtomicRequest.run`. Must not throw. */
+/**
+ * Executes a script or transaction that another member has encoded and forwarded, as
+ * `AtomicRequest.run` would have executed it there. Must not throw.
+ */
 export type AtomicHandler = (
   request: Buffer,
   keys: readonly Buffer[],
@@ -68,19 +71,25 @@ export type AtomicHandler = (
 export interface AtomicRequest {
   /** The keys that `run` may use. At most 10,000. */
   readonly keys: readonly Buffer[]
-  /** Further keys that `run` may use, with the prefix of their database (`model/stored-key.ts`). */
+  /**
+   * Further keys that `run` may use. Unlike `keys`, they already include the prefix of their
+   * database (`model/stored-key.ts`).
+   */
   readonly storedKeys?: readonly Buffer[]
   /**
    * True if the operations may need more memory than they free. If so, and the store is already
    * over its memory limit, their writes are refused.
    */
   readonly stores: boolean
-  /** Which copies must have the writes before the request is answered. */
+  /**
+   * The acknowledgement mode: how many replicas must have the writes before the request is
+   * answered.
+   */
   readonly ack: AckMode
   readonly requester: Requester | null
   /**
-   * Backpressure: the request does not begin until it can reserve memory for its response here. The
-   * size of the response is not known in advance.
+   * Reserves memory for the response, as backpressure. The request does not begin until it has a
+   * reservation, because the size of its response is not known in advance.
    */
   readonly room?: ResponseRoom | null
   readonly timing?: Timing
@@ -137,7 +146,8 @@ export interface ScanQuery {
 
 export interface ScanPage {
   /**
-   * The entries in ascending order of keys, after those of earlier pages. The caller may keep them.
+   * The entries of this page, in ascending order of keys. They sort after the entries of earlier
+   * pages. The caller may keep them.
    */
   readonly entries: readonly Entry[]
   /** True for the last page. */
@@ -164,7 +174,10 @@ export interface SlotPage {
 }
 
 export interface FlushResult {
-  /** The members that did not answer. Flushed entries that they hold may reappear. */
+  /**
+   * The names of the members that did not answer the flush. Flushed entries that these members
+   * still hold may reappear.
+   */
   readonly unreached: readonly string[]
 }
 
@@ -195,8 +208,8 @@ export interface Cluster {
   readonly others: readonly string[]
 
   /**
-   * The monotonic time in ms, cached at the start of this event-loop turn. Callers note it when
-   * they write, and later pass it to `confirm`.
+   * The monotonic time in ms, cached at the start of this event-loop turn. For WAIT, a caller
+   * records this time when it writes, and later passes it to `confirm`.
    */
   readonly cachedNowMs: number
 
@@ -235,12 +248,14 @@ export interface Cluster {
 
   /**
    * Reports the changes of all keys of all databases and members to `listener`, until the returned
-   * function is called. `ready` is called when the reports begin: during this call if this member
-   * already receives all changes, else within a second. If a key changes after `ready`, the
-   * listener gets a report or a reset within little more than a second.
+   * function is called. `ready` is called when the listener starts to get changes: during this call
+   * if this member already receives all changes, else within a second. If a key changes after
+   * `ready`, the listener is told of that change, or gets a reset, within little more than a
+   * second.
    *
-   * A report can overtake the outcome of a read that another member executes. So a listener that
-   * caches values must not cache a value if its key was reported while the read was in progress.
+   * The notification of a change can overtake the outcome of a read that another member executes.
+   * So a listener that caches values must not cache a value if a change of its key was reported
+   * while the read was in progress.
    */
   observe(listener: ChangeListener, ready: () => void): () => void
 
@@ -295,8 +310,8 @@ export interface Cache {
   readonly database: number
 
   /**
-   * Synchronous access to all keys. Only a script or transaction whose keys are all in unsharded
-   * databases may use it.
+   * Synchronous access to all keys of this database. It may be used only by a script or transaction
+   * whose keys are all in unsharded databases.
    */
   readonly local: LocalKeys
 
@@ -308,7 +323,10 @@ export interface Cache {
    * read-modify-write and so must go to the primary.
    */
   readonly maxStaleMs: number
-  /** The default of `Operation.ack`, if a client specifies no mode. Protocol servers apply it. */
+  /**
+   * The default acknowledgement mode, for writes whose client names none. The protocol servers copy
+   * it into `Operation.ack`.
+   */
   readonly ack: AckMode
 
   /** The members and the slots that they serve. */
@@ -323,7 +341,10 @@ export interface Cache {
   /** The time that decides whether entries have expired, in ms since 1970. */
   readonly nowMs: number
 
-  /** By how many ms the clock that stamps versions and removals is ahead of `nowMs`. Usually 0. */
+  /**
+   * How many ms the clock for version timestamps is ahead of `nowMs`. Usually 0. The same clock
+   * dates the removals of keys.
+   */
   readonly stampLeadMs: number
 
   /** Executes one operation at the primary of its key. If it fails, `done` gets a `CacheError`. */
@@ -338,9 +359,10 @@ export interface Cache {
   keepsOrder(operation: Operation): boolean
 
   /**
-   * Fast path: executes the requests of a batch in order, and stops at the first one that would
-   * have to wait or would fail. Returns the number of executed requests. `responses` gets the
-   * results of plain GETs and SETs, whose sizes the caller has checked. `each` gets the others.
+   * Fast path: executes the requests of a batch in order, and stops at the first request that would
+   * have to wait or would fail. Returns the number of executed requests. The results of plain GETs
+   * and SETs go to `responses`, and all other results go to `each`. The caller must have checked
+   * the size limits of the plain requests.
    */
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number
 
@@ -403,8 +425,9 @@ export interface Cache {
   flush(done: Done<FlushResult>): void
 
   /**
-   * Hides all keys with a prefix or with tags that were written before the call, and removes them
-   * in the background. After an error, nothing was invalidated.
+   * Invalidates the keys that have the given prefix or one of the given tags. Entries that were
+   * written before the call are hidden at once, and removed in the background. After an error,
+   * nothing was invalidated.
    */
   invalidate(group: KeyGroup, done: Done<FlushResult>): void
 

@@ -147,8 +147,9 @@ export class ClusterCache {
   #executeConfirmed(operation: Operation, slot: number, done: Done<Outcome>): void {
     operation.batch = EXECUTED
     this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
-      // `NoRoomError` (no memory for the response) is reported synchronously. So `operation` can
-      // still be copied for a retry: the caller has not reused it yet.
+      // A `NoRoomError` means that the operation must wait for response memory and be retried. This
+      // error is reported synchronously, so the caller has not reused `operation` yet, and it can
+      // still be copied for the retry.
       if (error instanceof NoRoomError) this.#router.runWithRoom(this.#requestFor(operation, slot, done), error.bytes)
       else if (error === null) done(null, outcome)
       else done(error, null)
@@ -311,8 +312,9 @@ export class ClusterCache {
   readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
     const { unit } = this.context.store
     /**
-     * Set only if the request pauses and continues asynchronously. Carries over the decision of its
-     * first write (memory granted or refused), so that the later writes get the same decision.
+     * The memory decision of the request's first write: granted or refused. It is kept only if the
+     * request pauses and continues asynchronously, so that the writes after the pause get the same
+     * decision.
      */
     let admission: UnitAdmission | null = null
     const execute = (operation: Operation): Outcome => {
@@ -356,9 +358,9 @@ export class ClusterCache {
   }
 
   /**
-   * Wraps a copy of the operation in a request for the router. Only batches keep operations in
-   * order, and this request is in none. So `batch` is set to 0, which makes the caller wait for the
-   * response before it sends more operations on this slot.
+   * Wraps a copy of the operation in a request for the router. The request is forwarded outside any
+   * batch, so later operations could overtake it. Setting `batch` to 0 prevents that: the caller
+   * then waits for the response before it sends more operations on this slot.
    */
   #requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     operation.batch = 0
@@ -371,7 +373,8 @@ export class ClusterCache {
   }
 
   /**
-   * Sends a read to a replica in this zone. Returns false, without any effect, if there is none.
+   * Sends a read to a replica in this member's zone. Returns false, without any effect, if no such
+   * replica can take the read.
    */
   #askCopy(operation: Operation, slot: number, primary: string | null, done: Done<Outcome>): boolean {
     const reads = this.#replicaReads
@@ -387,7 +390,8 @@ export class ClusterCache {
 
   /** Whether this member's replica of the slot may answer the read in place of the primary. */
   #mayReadHere(operation: Operation, slot: number): boolean {
-    // A read must not overtake an earlier operation of its caller that is being forwarded.
+    // If the caller's previous operation is still being forwarded in a batch, do not read the local
+    // replica, because this read would overtake that operation.
     if (!acceptsReplica(operation) || operation.isBatched) return false
     const mayRead = this.#replicaReads.mayReadHere(slot, operation.maxStaleMs)
     if (mayRead) this.#counters.replicaReadsServedTotal++

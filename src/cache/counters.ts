@@ -18,9 +18,9 @@ export class Counters {
   otherOperationsTotal = 0
   transactionsTotal = 0
   /**
-   * These two counters count reads that accept stale data and whose key has its primary on another
-   * member. The first counts the reads that this member's replica answered, the second those that
-   * were forwarded.
+   * Two counters for the reads that accept stale data and whose key has its primary on another
+   * member. The first counts the reads that this member's replica answered. The second counts the
+   * reads that were forwarded.
    */
   replicaReadsServedTotal = 0
   replicaReadsForwardedTotal = 0
@@ -31,7 +31,10 @@ export class Counters {
   queuedTotal = 0
   /** Requests that this member has executed for its own clients, as primary or replica. */
   localTotal = 0
-  /** Requests that were sent to another member, and those of them that went to another zone. */
+  /**
+   * The number of requests that were forwarded to another member, and how many of these went to
+   * another zone.
+   */
   forwardedTotal = 0
   crossZoneTotal = 0
   /**

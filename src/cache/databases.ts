@@ -68,8 +68,8 @@ export class Database implements Cache {
   readonly #orderedScan: OrderedScan
   readonly #cursorScan: CursorScan
   /**
-   * The databases that `select` has returned, by number. Unlike the root `Database` object, they
-   * accept the empty string as a key.
+   * The `Database` objects that `select` has returned, by database number. They accept the empty
+   * string as a key, unlike the initial `Database` object on which `select` is first called.
    */
   readonly #selected: Database[]
   readonly #isSelected: boolean
@@ -169,7 +169,10 @@ export class Database implements Cache {
     this.#checkAndSet(requests, 0, done, timing)
   }
 
-  /** Checks the requests from index `from` on, in time slices. If all pass, writes all requests. */
+  /**
+   * Checks the requests against the size limits, in time slices, starting at index `from`. If every
+   * request passes, writes them all.
+   */
   #checkAndSet(requests: readonly SetRequest[], from: number, done: Done<SetManyResult>, timing: Timing | null): void {
     const slice = this.#checkSlice.begin()
     const operation = this.#checked
@@ -190,8 +193,8 @@ export class Database implements Cache {
   }
 
   /**
-   * Writes `requests` one by one. `set` is the number of keys that the same `setMany` call has
-   * already written, and is added to the count in the result.
+   * Writes `requests` one by one. The argument `set` is the number of keys that the same `setMany`
+   * call has already written. It is added to the count in the result.
    */
   #setEach(requests: readonly SetRequest[], set: number, done: Done<SetManyResult>, timing: Timing | null): void {
     let open = requests.length
@@ -282,8 +285,8 @@ export class Database implements Cache {
     const hasTwoKeys = code === Op.Rename || code === Op.Copy
     const isPlain = this.database === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain) return
-    // Only a database that was returned by `select` accepts the empty key. Otherwise the empty key
-    // gets no prefix here, so that it stays empty and the cache refuses it.
+    // The empty string is a valid key only in a database that `select` has returned. In any other
+    // database, an empty key gets no prefix here, so that it stays empty and the cache refuses it.
     const hasEmptyKey = keyEnd === keyStart || (hasTwoKeys && operation.valueEnd === operation.valueStart)
     if (this.#isSelected || !hasEmptyKey) operation.storeKeys(this.database)
   }

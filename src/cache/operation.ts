@@ -25,8 +25,8 @@ export const Op = codes('Op', {
   Get: 1,
   /**
    * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the
-   * replaced entry. `tags` replace those of the entry, except with `Flag.KeepTags`. All other
-   * operations keep the tags.
+   * replaced entry. The operation's `tags` replace the tags of the entry, except with
+   * `Flag.KeepTags`. All other operations keep the tags.
    */
   Set: 2,
   /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -37,9 +37,9 @@ export const Op = codes('Op', {
    */
   Expire: 4,
   /**
-   * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The
-   * result is a JSON number, and is returned. `ExpiryMode.None` keeps the expiry. With
-   * `Flag.KeepOldExpiry`, a new expiry applies only if there is none.
+   * Adds the decimal integer in `value` to the stored integer, or to 0 if the key is missing. Both
+   * are 64-bit integers. The sum is stored as a JSON number and returned. `ExpiryMode.None` keeps
+   * the key's expiry. With `Flag.KeepOldExpiry`, a new expiry applies only if the key has none.
    */
   Increment: 5,
   /** Like `Increment`, but for floating-point numbers, with the 80-bit arithmetic of Redis. */
@@ -79,9 +79,10 @@ export const Op = codes('Op', {
   ReadCollection: 14,
   WriteCollection: 15,
   /**
-   * Reads the entry. If it is missing or expires within `refreshMs`, and no client has the key's
-   * lease, grants a lease until the given expiry and returns its `token`. With `Condition.IfLease`,
-   * releases the lease instead. See `stampede-leases.ts`.
+   * Reads the entry, and may grant a stampede lease: the right to compute the key's value. A lease
+   * is granted if the entry is missing or expires within `refreshMs`, and no other client holds
+   * one. The lease lasts until the operation's expiry, and the outcome has its `token`. With
+   * `Condition.IfLease`, the operation releases the lease instead. See `stampede-leases.ts`.
    */
   Lease: 16,
 })
@@ -138,8 +139,8 @@ export const Condition = codes('Condition', {
    */
   IfEqual: 11,
   /**
-   * For SET and LEASE: the operation's version fields (`ms`, `counter`, `writer`) hold the token of
-   * the key's valid lease.
+   * For SET and LEASE: the client still holds the key's stampede lease. The client proves this with
+   * the lease's token, in the operation's version fields (`ms`, `counter`, `writer`).
    */
   IfLease: 12,
 })
@@ -179,7 +180,10 @@ export const Flag = flags('Flag', {
 })
 export type Flags = BitsOf<'Flag'>
 
-/** When a write is acknowledged: after the primary, one replica, or all live replicas have it. */
+/**
+ * The acknowledgement modes. A write is acknowledged once the primary has it (`Local`), once one
+ * replica has it too (`Replica`), or once all live replicas have it (`All`).
+ */
 export const AckMode = codes('AckMode', {
   Local: 0,
   Replica: 1,
@@ -200,18 +204,20 @@ export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>(
  */
 export const EXECUTED = -1
 
-/** Limit for the staleness that a read may accept. */
+/** The highest `maxStaleMs` that a read may specify: one day. */
 export const MAX_STALE_MS = 86_400_000
 
 /**
  * The safety margin of a flush, in ms. A flush takes time to reach all members, so it also deletes
- * entries that are written up to this long after it began. A member that has applied the flush
- * gives new writes a higher version, which may then be ahead of the clock by this much.
+ * entries that are written up to this long after it began. Once a member has applied the flush, its
+ * new writes must survive, so they get versions beyond the margin. Their timestamps may be ahead of
+ * the clock by this much.
  */
 export const FLUSH_MARGIN_MS = 200
 
 /**
- * Selects keys either by a prefix of 1 to 254 bytes, or by 1 to 64 tags, of which a key needs one.
+ * A selection of keys: either the keys with a prefix of 1 to 254 bytes, or the keys that have at
+ * least one of 1 to 64 tags.
  */
 export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
 
@@ -249,17 +255,20 @@ export class Operation extends Item {
    * For `Condition.IfEqual`: `value` begins with the expected old value, which has this many bytes.
    */
   comparedBytes = 0
-  /** `Op.Lease` also grants a lease for an existing entry if it expires within this time. */
+  /**
+   * For `Op.Lease`: a stampede lease is granted even for an existing entry if that entry expires
+   * within this many ms.
+   */
   refreshMs = 0
   /** The keyspace event that observers get for a SET. `null` means the normal `set` event. */
   event: EventCode | null = null
   /** How stale a replica may be to answer this read. With 0, only the primary answers. */
   maxStaleMs = 0
   /**
-   * Keeps pipelined operations in order. If `Cache.execute` does not answer at once, it sets this
-   * field to the number of the batch that forwards the operation, to `EXECUTED`, or to 0. To start
-   * another operation on the same slot without waiting, the caller copies this value into that
-   * operation and calls `Cache.keepsOrder`.
+   * Keeps pipelined operations in order. If `Cache.execute` does not answer at once, it records
+   * here what became of the operation: the number of the batch that forwards it, `EXECUTED` if only
+   * its confirmation is outstanding, and otherwise 0. To start another operation on the same slot
+   * without waiting, the caller copies this value into that operation and calls `Cache.keepsOrder`.
    */
   batch = 0
   /**
@@ -285,12 +294,15 @@ export class Operation extends Item {
   origin = ''
   /** True once `storeKeys` has added the database prefix to the keys (`model/stored-key.ts`). */
   isStored = false
-  /** The database of the target key of a RENAME or COPY. `null`: the database of the source. */
+  /**
+   * The database of the target key of a RENAME or COPY. `null` means the database of the source
+   * key.
+   */
   targetDatabase: number | null = null
 
   /**
-   * Whether `batch` holds the number of a batch that forwards operations to another member. That
-   * batch contains either this operation or the caller's previous operation on the same slot.
+   * Whether this operation, or the caller's previous operation on the same slot, is in a batch that
+   * is forwarded to another member. The field `batch` then holds the number of that batch.
    */
   get isBatched(): boolean {
     return this.batch > 0
@@ -316,8 +328,8 @@ export class Operation extends Item {
   }
 
   /**
-   * Whether response memory was reserved for a large result. `maxResultBytes` then holds the limit
-   * that `madeRoom` has set.
+   * Whether response memory was reserved for a large result of this operation. The method
+   * `madeRoom` records such a reservation by raising `maxResultBytes`.
    */
   get hasRoom(): boolean {
     return this.maxResultBytes > SMALL_RESULT_BYTES && this.maxResultBytes < NO_LIMIT
@@ -436,8 +448,8 @@ export interface Outcome {
   /** Whether the key had a live entry before. */
   readonly existed: boolean
   /**
-   * Whether the key or its lease was written. False if the condition was not met or nothing
-   * changed.
+   * Whether the key or its stampede lease was written. False if the condition was not met or
+   * nothing changed.
    */
   readonly written: boolean
   /** The requested entry, or `null`. Valid until the callback returns. */
@@ -455,7 +467,7 @@ export interface Outcome {
    * For DESCRIBE: the memory and access statistics of the entry. `null` if the key does not exist.
    */
   readonly usage: Usage | null
-  /** The token of the lease that an `Op.Lease` was granted. Otherwise `null`. */
+  /** The token of the stampede lease, if an `Op.Lease` has obtained one. Otherwise `null`. */
   readonly token: Version | null
   /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */
   readonly nowMs?: number
@@ -511,17 +523,21 @@ export class Result implements Outcome {
 /** Receives the outcome of operation `index` of a list. */
 export type OnOutcome = (index: number, outcome: Outcome) => void
 
-/** Marks a request in `OperationBatch.valueStart` as a full `Operation`, not a plain GET or SET. */
+/**
+ * A special value in `OperationBatch.valueStart`. It means that the request at this index is not a
+ * plain GET or SET, and has a full `Operation`.
+ */
 export const IS_OPERATION = -2
 
 /**
- * Consecutive requests of one client, for one key each. A plain GET or SET is stored only as
- * offsets into the buffer, which is fastest. Any other request also has an `Operation`.
+ * A batch of consecutive requests from one client, each for a single key. A plain GET or SET is
+ * stored only as offsets into the buffer, which is fastest. Any other request also has an
+ * `Operation`.
  */
 export class OperationBatch extends RequestBatch {
   /** The operations by request index. Valid only where `valueStart` is `IS_OPERATION`. */
   readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
-  /** Plain reads also return collections, as with `Flag.AnyType`. */
+  /** If true, the plain GETs of this batch also return collections, as with `Flag.AnyType`. */
   anyType = false
   /** If true, all requests are plain SETs and form one atomic unit: all are executed, or none. */
   isUnit = false
@@ -553,8 +569,8 @@ export interface OperationRow {
   readonly name: string
   readonly writes: boolean
   /**
-   * The operation may be repeated if its response was lost, because the result does not depend on
-   * what was there before.
+   * True if the operation may be repeated after its response was lost, because its result does not
+   * depend on the key's previous value.
    */
   readonly repeatable: boolean
   /** The `value` of the operation is a second key, as in RENAME and COPY. */

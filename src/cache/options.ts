@@ -3,11 +3,13 @@
  * and numbers on which all members must agree, are in `operation.ts`.
  */
 
-// Requests that wait for a primary.
+// The following options apply to requests that are queued because their slot has no reachable
+// primary.
 
 /**
- * Limits for the requests that wait for a primary on one member. Further requests fail with `BUSY`.
- * Higher: requests survive longer failovers, with more memory.
+ * Limits for the number and total size of the requests that one member queues while their slots
+ * have no reachable primary. Further requests fail with `BUSY`. Higher: requests survive longer
+ * failovers, but the queue needs more memory.
  */
 export const MAX_QUEUED = 20_000
 export const MAX_QUEUED_BYTES = 64 * 1024 * 1024
@@ -36,7 +38,7 @@ export const SEND_WINDOW_BYTES = 2 * 1024 * 1024
  */
 export const RESPONSE_WINDOW_BYTES = 4 * 1024 * 1024
 
-// Batches of forwarded operations.
+// The following options apply to the batches in which operations are forwarded to other members.
 
 /**
  * An operation above this size is forwarded alone, not in a batch. Higher: large operations delay
@@ -49,8 +51,8 @@ export const MAX_BATCHED_BYTES = 16 * 1024
  */
 export const FULL_BATCH_BYTES = 256 * 1024
 /**
- * The longest that a batch keeps collecting while each event-loop turn brings new operations.
- * Lower: more messages. Higher: slower responses.
+ * A batch of forwarded operations stays open while every event-loop turn adds operations to it, but
+ * at most for this time. Lower: more messages. Higher: slower responses.
  */
 export const MAX_COLLECT_MS = 0.5
 /**
@@ -65,7 +67,7 @@ export const MAX_HELD_MS = 20
  */
 export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 
-// Reads from replicas in this member's zone.
+// The following options apply to reads that are sent to a replica in this member's zone.
 
 /**
  * The fraction of `forwardTimeoutMs` after which a read gives up on a replica and asks the primary.
@@ -74,9 +76,10 @@ export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
  */
 export const COPY_TIMEOUT_SHARE = 0.1
 /**
- * How long a member gets no replica reads after it has failed to answer one. Higher: more reads
- * cross zones. Lower: more reads are sent twice. Must be below `MIN_NEARBY_STALE_MS`: a replica
- * that was too stale refreshes itself, and must still be fresh enough for the next read.
+ * After a member has failed to answer a replica read, no replica reads are sent to it for this
+ * time. Higher: more reads cross zones. Lower: more reads are sent twice. The value must be below
+ * `MIN_NEARBY_STALE_MS`: a replica that refuses a read as too stale asks its primary for a
+ * heartbeat, and that heartbeat must still be recent enough when reads resume.
  */
 export const AVOID_COPY_MS = 200
 /**
@@ -85,7 +88,7 @@ export const AVOID_COPY_MS = 200
  */
 export const MIN_NEARBY_STALE_MS = 300
 
-// Transactions over several slots.
+// The following options apply to transactions over several slots.
 
 /**
  * A slot lock expires after this time. Higher: slower transactions succeed, and slots stay locked
@@ -94,8 +97,8 @@ export const MIN_NEARBY_STALE_MS = 300
 export const LOCK_MS = 1000
 /**
  * Limits for how long a request for slot locks may wait, and for the number of such waiting
- * requests. Higher: if a member crashes, more of its requests are still granted afterwards, and
- * each keeps its slots locked until the lock expires.
+ * requests. Higher: after a member has crashed, more of its waiting requests are still granted, and
+ * each blocks its slots until the lock expires.
  */
 export const MAX_LOCK_WAIT_MS = 2000
 export const MAX_WAITING_LOCKS = 1000
@@ -115,10 +118,11 @@ export const MAX_WRITTEN_BYTES = 60 * 1024 * 1024
  */
 export const MAX_COPIED_COLLECTION_BYTES = 4096
 /**
- * One round of a transaction predicts the results of up to `MIN_PREDICTIONS` commands on a remote
- * collection, plus `PREDICTION_GROWTH` times the largest number of commands by which one round has
- * got further than the round before. Higher: fewer rounds, and more speculative execution is
- * wasted.
+ * Limits the predictions of a cross-slot transaction. Such a transaction predicts the results of
+ * commands on a large collection at its primary, fetches the real results, and is executed again.
+ * One execution may predict `MIN_PREDICTIONS` results, plus `PREDICTION_GROWTH` times the most real
+ * results that any execution has gained over the previous one. Higher: fewer executions, but more
+ * speculative execution is wasted.
  */
 export const MIN_PREDICTIONS = 64
 export const PREDICTION_GROWTH = 3
@@ -130,7 +134,7 @@ export const LOCK_RETRY_MS = 20
 /** Pause before a transaction starts again. Lower: more messages while a slot has no primary. */
 export const TRANSACTION_RETRY_MS = 10
 
-// Commands for all members.
+// The following options apply to commands that involve all members, such as a flush or PUBLISH.
 
 /**
  * Timeout for one member's part of a flush or an invalidation. Lower: slow members count as not
@@ -142,9 +146,10 @@ export const ASK_MS = 1000
  */
 export const PUBLISH_RETRY_MS = 50
 /**
- * The pause before a failed fan-out (a query to all primaries) is repeated, and the pause before
- * the list of these primaries is computed again if it was incomplete and no route has changed.
- * Lower: more CPU time while a slot has no primary.
+ * Two pauses of a fan-out, which is a query to all primaries. `FAN_OUT_RETRY_MS` is the pause
+ * before a failed fan-out is repeated. `REPLAN_MS` is the pause before an incomplete list of
+ * primaries is computed again, unless a route changes earlier. Lower: more CPU time while a slot
+ * has no primary.
  */
 export const FAN_OUT_RETRY_MS = 10
 export const REPLAN_MS = 50
@@ -167,7 +172,10 @@ export const MAX_SNAPSHOT_AGE_MS = 100
 export const COUNT_STEPS = 5000
 /** Number of entries that an ordered scan examines in one turn, which takes about 1 ms. */
 export const SEARCH_STEPS = 2000
-/** Limits for one member's part of a page of an ordered scan. */
+/**
+ * Limits for the number and total size of the entries that one member contributes to a page of an
+ * ordered scan.
+ */
 export const MAX_PART_ENTRIES = 512
 export const MAX_PART_BYTES = 256 * 1024
 /**
@@ -184,8 +192,8 @@ export const MAX_PAGE_BYTES = 1024 * 1024
 export const WHOLE_SLOT_ENTRIES = 1000
 /**
  * Limits for the buffers that hold the next keys of a scan through a large slot: the approximate
- * number of keys per buffer, the bytes per buffer, and the number of buffers. Higher: a large slot
- * is read through less often, with more memory.
+ * number of keys per buffer, the bytes per buffer, and the number of buffers. Higher: a scan makes
+ * fewer passes over a large slot, but needs more memory.
  */
 export const BUFFERED_KEYS = 65_536
 export const BUFFERED_BYTES = 4 * 1024 * 1024

@@ -31,11 +31,11 @@ export interface SlotOwnership {
    */
   readonly wasPaused: boolean
   /**
-   * True if writes are rejected because the option `partition` is `refuse` and no majority of the
-   * cluster confirms this member.
+   * True if this member rejects writes because it may be in a minority partition: no majority of
+   * the cluster confirms it, and the option `partition` is `refuse`.
    */
   readonly refusesWrites: boolean
-  /** Whether this member has learned the cluster's time and knows an owner for every slot. */
+  /** Whether this member has learned the cluster's time and knows a primary for every slot. */
   readonly hasJoined: boolean
   /**
    * Whether this member is primary of a slot for which it has no valid majority lease. `executes`
@@ -77,12 +77,13 @@ export interface SlotOwnership {
    */
   copiesHaveRoom(slot: number, bytes?: number): boolean
   /**
-   * Evicts entries, for at most `steps` eviction steps, until the slot's replicas have memory for
-   * `bytes` more. Returns true once they have.
+   * Evicts entries so that the slot's replicas have memory for `bytes` more. One call performs at
+   * most `steps` eviction steps. Returns true once the replicas have that memory.
    */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
   /**
-   * Where to send a request: `here` or the primary's name. `null` if unknown or the slot is locked.
+   * Returns where to send a request for the slot: `here`, or the member name of the primary.
+   * Returns `null` if the primary is unknown or the slot is locked.
    */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null
@@ -99,9 +100,9 @@ export interface SlotOwnership {
    */
   logWrite(key: Buffer, start: number, end: number, slot: number): void
   /**
-   * Calls `write`, and marks the writes that it makes as not yet acknowledged to the client. If
-   * this member loses its primary role, such writes count as failed. Returns a function that marks
-   * them as acknowledged.
+   * Calls the function `write`, and marks the resulting writes as not yet acknowledged to the
+   * client. If this member loses its primary role, such writes count as failed. Returns a function
+   * that marks them as acknowledged.
    */
   unacknowledged(write: () => void): () => void
   /** Applies an invalidation rule here, and later on the other members. */
@@ -116,16 +117,16 @@ export interface SlotOwnership {
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void
   /**
-   * Sends the replicas a frame without effect. After it, `waitForAck` also confirms that this
-   * member is still the primary.
+   * Sends a no-op to the slot's replicas. When a following `waitForAck` succeeds, that proves that
+   * this member is still the primary.
    */
   writeNoOp(slot: number): void
   /**
-   * For WAIT: waits up to `timeoutMs` until `wanted` replicas of each slot have all writes of the
-   * last `ageMs`. Then calls `done` with one duration per replica, which says how far back that
-   * replica has all writes: at least `i + 1` replicas of each slot have all writes of the last
-   * `spansMs[i]` ms. `done` gets `null` as soon as this member is no longer the primary of all
-   * these slots.
+   * For WAIT: waits until `wanted` replicas of each slot have all writes of the last `ageMs`, but
+   * at most for `timeoutMs`. Then calls `done` with one duration per replica, which says how far
+   * back that replica has all writes. More exactly, at least `i + 1` replicas of each slot have all
+   * writes of the last `spansMs[i]` ms. `done` gets `null` as soon as this member is no longer the
+   * primary of all these slots.
    */
   replicaSpans(
     slots: readonly number[],
@@ -154,8 +155,9 @@ export interface PeerSlots {
 
 export interface CacheCalls {
   /**
-   * Calls another member. Copies `body` before it returns. Calls are normally sent at the end of
-   * the event-loop turn. `now` sends this call and all waiting ones immediately.
+   * Calls another member. `body` is copied before this method returns. Calls are normally sent at
+   * the end of the event-loop turn. If `now` is true, this call and all waiting calls are sent
+   * immediately.
    */
   call(
     name: string,

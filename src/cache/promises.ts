@@ -1,6 +1,7 @@
 /**
- * The promise form of the cache, for requests that are not on a hot path. A promise is settled in a
- * later microtask. So code that runs on stepped time, or within a script, must use the callbacks.
+ * Promise wrappers for the cache, for requests that are not on a hot path. A promise continues only
+ * in a later microtask. So code that must continue synchronously, such as a script or a simulation
+ * with a stepped clock, has to use the callbacks.
  */
 import { type Done, mapDone } from '../model/errors.ts'
 import type { Cache } from './cache.ts'

@@ -1,15 +1,18 @@
 /**
- * Replica reads: which copy may answer a read that accepts old data.
+ * Replica reads: decides which replica may answer a read that accepts stale data.
  *
- * The copy on this member answers if it is not staler than the read allows. Otherwise a copy in
- * this member's zone is asked, if the primary is in another zone. The primary answers the rest.
+ * The replica on this member answers if it is not staler than the read allows. Otherwise, if the
+ * primary is in another zone, a replica in this member's zone is asked. The primary answers all
+ * other reads.
  *
- * Clients read their own writes, because a copy must also be younger than the last write to its
- * slot that went through this member. A write is executed before its response arrives, and a copy
- * has every write that is older than its staleness (`SlotOwnership.staleMs`). The rule compares no
- * clocks of two members and no positions of two streams, so it holds when a slot moves. The rule
- * needs no state for connections. After a write, only the reads of its slot go to the primary,
- * until the copy's next heartbeat.
+ * Clients still read their own writes. For each slot, this member records when it got the response
+ * to the last write that it forwarded. A replica may answer only if its staleness
+ * (`SlotOwnership.staleMs`) is less than the time since that response, because it then has the
+ * write. So after a write, the reads of that slot go to the primary until the replica's next
+ * heartbeat.
+ *
+ * This rule needs no state per connection. It also holds when a slot moves, because it compares
+ * neither the clocks of two members nor positions in two replication streams.
  */
 import { SLOT_COUNT } from '../model/slot.ts'
 import type { Context } from './context.ts'
@@ -30,8 +33,8 @@ export class ReplicaReads {
   /** By slot: when another member last responded to a forwarded write, by `Clock.now`. */
   readonly #writtenMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   /**
-   * When a change in the set of this member's primary slots was last noticed, by `Clock.now`, and
-   * the version of that set after the change.
+   * `#movedMs` is when this member last noticed that it had gained or lost primary slots, by
+   * `Clock.now`. `#primaryVersion` is the version of its set of primary slots after that change.
    */
   #movedMs = Number.NEGATIVE_INFINITY
   #primaryVersion = 0
@@ -68,7 +71,7 @@ export class ReplicaReads {
     return this.hasCopyWithin(slot, this.#limitMs(maxStaleMs, this.#writtenMs[slot] as number))
   }
 
-  /** Whether this member has a copy that is at most `limitMs` old. */
+  /** Whether this member has a replica of the slot whose staleness is at most `limitMs`. */
   hasCopyWithin(slot: number, limitMs: number): boolean {
     const { ownership } = this.#context
     const staleMs = ownership.staleMs(slot)
@@ -79,10 +82,11 @@ export class ReplicaReads {
   }
 
   /**
-   * Returns how stale, in whole ms, a replica on another member may be for this read, so that the
-   * client still sees its own writes. Only the times of forwarded writes are recorded. If this
-   * member was the slot's primary earlier, its writes precede the last change of its primary slots,
-   * so the time of that change is used as well.
+   * Returns how stale, in whole ms, a replica on another member may be for this read. The client
+   * must see its own writes, so the replica must be newer than the last write that this member
+   * forwarded to the slot. This member may also have written to the slot as its former primary, and
+   * such writes are not recorded. So the replica must also be newer than the last change of this
+   * member's primary slots.
    */
   limitElsewhereMs({ maxStaleMs }: Operation, slot: number): number {
     const { clock, ownership } = this.#context
@@ -95,16 +99,16 @@ export class ReplicaReads {
   }
 
   /**
-   * Returns a member of this zone whose replica may answer in place of `primary`, or `null`.
-   * O(members of the zone).
+   * Returns the name of a member in this member's zone whose replica may answer the read in place
+   * of `primary`. Returns `null` if there is none. O(members of the zone).
    */
   nearbyCopy(operation: Operation, slot: number, primary: string | null): string | null {
     const { calls, clock, ownership } = this.#context
     const { neighbours, distant } = this.#clusterInfo.zones()
     if (neighbours.length === 0 || (primary !== null && !distant.has(primary))) return null
-    // This member is the primary but cannot execute the read right now. Do not ask a replica: it
-    // may lack recent writes, and the times of local writes are not recorded, so that cannot be
-    // checked.
+    // This member is the primary but cannot execute the read right now. Do not ask a replica,
+    // because it may lack this member's recent writes. Whether it has them cannot be checked,
+    // because only the times of forwarded writes are recorded.
     if (ownership.isPrimary(slot)) return null
     if (this.limitElsewhereMs(operation, slot) < MIN_NEARBY_STALE_MS) return null
     for (let i = 0; i < neighbours.length; i++) {
@@ -130,8 +134,9 @@ export class ReplicaReads {
   }
 
   /**
-   * Lowers a staleness limit so that a replica must include the write at `writtenMs`. Subtracts 1
-   * ms, because a replica of the same millisecond may lack the write.
+   * Returns the staleness limit `maxStaleMs`, lowered so that any replica within the limit has the
+   * write that was made at `writtenMs`. One more ms is subtracted, because a replica that was
+   * current in the same millisecond may still lack the write.
    */
   #limitMs(maxStaleMs: number, writtenMs: number): number {
     return Math.min(maxStaleMs, this.#context.clock.cachedNow() - writtenMs - 1)

@@ -25,11 +25,13 @@ export const SMALL_RESULT_BYTES = 64 * 1024
  */
 export const MAX_UNIT_RESULT_BYTES = 63 * 1024 * 1024
 
-/** Pass this as the size of a result that is known only after the request was executed. */
+/**
+ * The size to reserve for a result whose real size is known only after the request was executed.
+ */
 export const UNKNOWN_BYTES = 0
 
 export interface ResponseRoom {
-  /** Identifies the connection: all its requests have the same object. */
+  /** Identifies the client connection. All requests of one connection share this object. */
   readonly account: object
   /** Whether the request is waiting for memory in `wait`. */
   readonly isWaiting: boolean

@@ -22,14 +22,17 @@ import type { SlotOwnership } from './ownership.ts'
 type Entries = Pick<Store, 'peek' | 'rules'>
 
 /**
- * Limit for the duration of a lease, and for how long a client waits for another client's lease. A
- * lease must expire before a rule that invalidates its key is dropped, or the lease would become
- * valid again.
+ * Limit for the duration of a stampede lease, and for how long a client waits for another client's
+ * lease. The limit must be shorter than the time for which invalidation rules are kept. Otherwise a
+ * lease whose key was invalidated would become valid again when the rule is dropped.
  */
 export const MAX_LEASE_MS = 300_000
 /** Limit for `Operation.refreshMs`: 30 days. */
 export const MAX_REFRESH_MS = 2_592_000_000
-/** How long a new lease waits for a replica. Short, because the lease expires meanwhile. */
+/**
+ * How long the primary waits for a replica to acknowledge a new stampede lease. The wait is short
+ * because it uses up the lease's lifetime.
+ */
 export const LEASE_CONFIRM_MS = 500
 /** An expiry time so far in the past that it has passed on every member's clock. */
 const LONG_AGO_MS = 1
@@ -51,7 +54,7 @@ export function askForLease(
   return operation.setExpiry(ExpiryMode.In, leaseMs)
 }
 
-/** The operation that ends a lease without a new value. */
+/** Returns the operation that releases a stampede lease without storing a value. */
 export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operation {
   const operation = new Operation().reset(Op.Lease).setKey(key).setVersion(ms, counter, writer)
   operation.condition = Condition.IfLease
@@ -81,7 +84,8 @@ export class LeaseEntries {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
     // A lease is invalid if its key was written or invalidated after the lease was granted. An
-    // invalidation leaves the lease entry in the store, so the rules are checked here.
+    // invalidation does not remove the lease's entry from the store, so the invalidation rules are
+    // checked here.
     if (current !== null && compareVersions(current, lease) > 0) return null
     return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
   }
@@ -97,8 +101,8 @@ export class LeaseEntries {
   }
 
   /**
-   * Ends the lease of a key, if there is one. The lease is overwritten with an expired one, which
-   * has the same size and so succeeds even in a full store.
+   * Ends the stampede lease of a key, if there is one. The lease is overwritten with an expired
+   * lease. That write succeeds even in a full store, because both entries have the same size.
    */
   end(key: Buffer, slot: number): void {
     const lease = this.#peek(key)

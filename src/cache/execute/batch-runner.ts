@@ -26,10 +26,11 @@ import type { OperationRunner } from './operation-runner.ts'
 /** Receives the results of a batch in order. */
 export interface BatchResponses {
   /**
-   * A GET has found the value `bytes[start, end)` of `entry`, which is valid during the call.
+   * Called when a GET has found a value. The value is `bytes[start, end)`, and belongs to `entry`.
+   * Both are valid only during the call.
    */
   bulk(bytes: Buffer, start: number, end: number, entry: Entry): void
-  /** A GET has found nothing. */
+  /** Called when a GET has found nothing. */
   nil(): void
   /**
    * Called after a SET. `written` is the new entry, valid only during the call. `existed` tells

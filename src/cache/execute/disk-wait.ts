@@ -38,9 +38,10 @@ export class DiskWait {
   }
 
   /**
-   * Starts waiting, for at most `timeoutMs`, until all changes so far are on disk. Returns a
-   * callback, which the caller calls with the result of its request. `done` is called once both
-   * have happened, with the first error of the two.
+   * Waits for two events: the sync of all changes so far to the disk, which may take at most
+   * `timeoutMs`, and the end of the caller's request. The caller reports the end of its request by
+   * calling the returned function. After both events, `done` is called with the first error that
+   * occurred, or with `null`.
    */
   join(timeoutMs: number, done: Finished): Finished {
     // A FLUSHDB within a script (an open atomic unit) does not wait for the disk, because the

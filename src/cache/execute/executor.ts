@@ -63,8 +63,8 @@ export class Executor {
   /**
    * Executes a request for a stampede lease. A new lease is reported only after a replica has it,
    * so that a new primary does not grant a second lease after a failover. If no replica
-   * acknowledges in time, the client still gets the lease. Otherwise nobody would compute the
-   * value, because the stored lease blocks all other clients.
+   * acknowledges in time, the client still gets the lease. Withholding the lease would leave nobody
+   * to compute the value, because the stored lease blocks all other clients.
    */
   #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const outcome = this.#operations.run(operation, slot)
@@ -133,8 +133,9 @@ export class Executor {
   }
 
   /**
-   * Calls `run`, and waits until replicas and the disk have its writes, as far as requested. If
-   * `ack` needs a replica and there is none, fails without calling `run`.
+   * Calls `run`, and then waits until its writes are on the replicas that `ack` requires and, if
+   * `needsDisk` says so, on disk. If `ack` requires a replica and the slot has none, fails without
+   * calling `run`.
    */
   #confirmed(
     run: () => Effect,

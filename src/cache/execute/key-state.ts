@@ -12,12 +12,15 @@ export class KeyState {
   slot = 0
   /** The time of the lookup, in ms since 1970. */
   nowMs = 0
-  /** The store has an entry for the key, possibly a tombstone or an expired one. */
+  /** True if the store has an entry for the key, even a tombstone or an expired entry. */
   known = false
-  /** The entry is neither deleted nor expired. */
+  /** True if the key has an entry that is neither deleted nor expired. */
   live = false
 
-  /** Completes the state after the store has filled `found` and `handle`. */
+  /**
+   * Sets the remaining fields of this lookup result, after the store has filled `found` and
+   * `handle`.
+   */
   set(slot: number, known: boolean, nowMs: number): this {
     this.slot = slot
     this.nowMs = nowMs
@@ -39,9 +42,9 @@ export class KeyState {
 
 /**
  * Whether the condition of an operation holds. `newExpiryMs` is the expiry that EXPIRE would set.
- * Two conditions compare against a version that the entry does not hold, which is passed as
- * `other`. For `Condition.IfLease`, it is the token of the key's valid lease. For
- * `Condition.IfUnchanged`, it is the version that WATCH has assigned to a missing key.
+ * The argument `other` is a version that two conditions need and that the entry does not hold. For
+ * `Condition.IfLease`, it is the token of the key's valid lease. For `Condition.IfUnchanged`, it is
+ * the version that WATCH has assigned to a missing key.
  */
 export function conditionHolds(
   operation: Operation,

@@ -21,8 +21,9 @@ const STEPS = 64
  */
 const MAX_WAIT_MS = 1000
 /**
- * The fraction of `forwardTimeoutMs` that a large write waits while a replica has a large
- * replication backlog. After that, the write is executed anyway, and the backlog grows further.
+ * A large write waits while a replica has a large replication backlog, but at most for this
+ * fraction of `forwardTimeoutMs`. After that, the write is executed anyway, and the backlog grows
+ * further.
  */
 const BACKLOG_WAIT_SHARE = 1 / 5
 const BACKLOG_CHECK_MS = 1
@@ -53,7 +54,10 @@ export class LargeWrites {
     return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(slot, bytes)
   }
 
-  /** Queues a write, and calls `begin` when there is memory. `begin` must write synchronously. */
+  /**
+   * Queues a large write, and calls `begin` when the store has memory for it. `begin` must perform
+   * the write synchronously.
+   */
   wait(slot: number, bytes: number, begin: () => void): void {
     this.#waiting.push({ slot, bytes, begin, arrivedMs: this.#context.clock.now() })
     if (this.#waiting.length > 1) return
@@ -85,8 +89,8 @@ export class LargeWrites {
   #makeRoom(slot: number, requestBytes: number): boolean {
     const { hybrid, limits, ownership, store } = this.#context
     const bytes = Math.min(requestBytes, limits.maxKeyBytes + limits.maxValueBytes)
-    // Evict for the replicas first. Entries evicted for a replica are removed on this member too,
-    // so less may remain to be evicted here.
+    // First evict entries until the replicas have memory for the write. Those evictions remove the
+    // entries on this member too, so less may remain to be evicted for this member's own store.
     return ownership.makeRoomInCopies(slot, bytes, STEPS) && store.makeRoom(bytes, hybrid.physicalMs(), STEPS)
   }
 }

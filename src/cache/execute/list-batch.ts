@@ -1,7 +1,7 @@
 /**
- * List batch: the fast path for requests with a list of keys. It executes as many leading items as
- * possible with `Cache.executeBatch`, in reused operations. The caller executes the rest one by
- * one, and that also reports all errors.
+ * List batch: the fast path for requests with a list of keys. Starting at the front of the list, it
+ * executes as many items as possible with `Cache.executeBatch`, and reuses its operation objects.
+ * The caller executes the remaining items one by one. Errors are reported only on that slower path.
  */
 import { BATCH_CAPACITY } from '../../model/request-batch.ts'
 import type { Cache } from '../cache.ts'
@@ -15,7 +15,10 @@ const KEY_BYTES = 16 * 1024
 
 const NO_PLAIN_REQUESTS: BatchResponses = { bulk: () => {}, nil: () => {}, ok: () => {} }
 
-/** The batch that all calls reuse. Its keys must be in one buffer, so `add` copies them there. */
+/**
+ * The batch that all calls reuse. A batch needs all its keys in one buffer, so `add` copies each
+ * key into this batch's buffer.
+ */
 const batch = new OperationBatch()
 batch.buffer = Buffer.allocUnsafeSlow(KEY_BYTES)
 batch.valueStart.fill(IS_OPERATION)

@@ -10,8 +10,9 @@
  * A SET or DELETE whose response was lost is sent again. If its key was written since the first
  * attempt, a second execution could undo a later write, so its outcome stays unknown.
  *
- * A value that was computed under a lease is as old as the lease, and gets its version from the
- * token. So a write or a deletion during the computation wins, even if it arrives after the value.
+ * A value that was computed under a stampede lease counts as written when the lease was granted:
+ * its version is derived from the lease's token. So a write or a deletion during the computation
+ * wins, even if it arrives after the value.
  */
 
 import {
@@ -41,7 +42,10 @@ import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
 import { LeaseEntries, needsRefresh } from '../stampede-leases.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 
-/** Where operations find entries: the store, or `LockedEntries` in a cross-slot transaction. */
+/**
+ * The source of the entries that operations read: normally the store, and `LockedEntries` in a
+ * cross-slot transaction.
+ */
 type Entries = Pick<
   Store,
   | 'get'
@@ -58,8 +62,8 @@ type Entries = Pick<
 >
 
 /**
- * What a request did. `asked`: a write operation ran without an error, even if it changed nothing.
- * `wrote`: something was changed.
+ * What a request has done to the store. The flag `asked` is true if a write operation ran without
+ * an error, even if it changed nothing. The flag `wrote` is true if something was changed.
  */
 export interface Effect {
   readonly asked: boolean
@@ -67,7 +71,8 @@ export interface Effect {
 }
 
 /**
- * Where operations send their writes: replication, or `LockedEntries` in a cross-slot transaction.
+ * The destination of the writes of operations: normally replication, and `LockedEntries` in a
+ * cross-slot transaction.
  */
 export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'term'>
 
@@ -76,7 +81,10 @@ export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom'
  * entry is copied to newly allocated memory.
  */
 const OLD_BYTES = 4096
-/** A result up to this size, such as a number, is returned whatever `maxResultBytes` says. */
+/**
+ * A result up to this size, such as a number, is always returned, even if it exceeds the
+ * operation's size limit for results (`maxResultBytes`).
+ */
 const SHORT_RESULT_BYTES = 128
 /**
  * The bytes to reserve in a response message for one operation's outcome: its fixed fields and a
@@ -119,10 +127,13 @@ export class OperationRunner {
    * command runner reads it to check the size of the result.
    */
   #running: Operation | null = null
-  /** The size of the latest result that `#mayReturn` has checked. */
+  /** The size in bytes of the last result that `#mayReturn` has checked against the size limit. */
   #resultBytes = 0
 
-  /** `removalOf` tells when and why a key was removed, even if it has left no tombstone. */
+  /**
+   * The function `removalOf` returns when and why a key was removed, even if the key has left no
+   * tombstone.
+   */
   constructor(
     store: Entries,
     ownership: Writes,
@@ -179,8 +190,9 @@ export class OperationRunner {
   }
 
   /**
-   * Executes an operation other than GET whose key has been looked up: `Store.peek` or `peekAt` has
-   * filled `state.found` and `state.handle`, and returned `known`.
+   * Executes an operation other than GET, for a caller that has already looked up the key. The
+   * lookup (`Store.peek` or `peekAt`) must have filled `state.found` and `state.handle`. `known` is
+   * the lookup's result: whether the store has an entry for the key.
    */
   runFound(operation: Operation, slot: number, known: boolean): Outcome {
     this.#result.clear()
@@ -259,9 +271,9 @@ export class OperationRunner {
   }
 
   /**
-   * Calls `run`, and makes the operations that it executes with `runInUnit` one atomic unit.
-   * `stores` says that these operations may need more memory. If so, and this member or a replica
-   * is over its memory limit, all writes of the unit are refused.
+   * Calls `run`, and groups the operations that it executes with `runInUnit` into one atomic unit.
+   * The caller passes `stores` as true if these operations may need more memory. In that case, all
+   * writes of the atomic unit are refused if this member or a replica is over its memory limit.
    */
   asUnit<T>(stores: boolean, run: () => T): T {
     const isRefused =
@@ -300,9 +312,10 @@ export class OperationRunner {
     let leftBytes = list.reduce((left, one) => left - OUTCOME_BYTES - one.keyEnd + one.keyStart, MAX_UNIT_RESULT_BYTES)
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
-      // Disable the check whether a resent write would undo a newer write. `refusalOf` has already
-      // done that check. Repeated here, it would mistake earlier writes of this transaction for
-      // newer writes of other clients.
+      // Clearing `firstSentMs` turns off the check that stops a resent write from undoing a newer
+      // write. `refusalOf` has already made that check for the whole transaction. If repeated here,
+      // the check would mistake earlier writes of this transaction for newer writes of other
+      // clients.
       operation.firstSentMs = 0
       const { room, maxResultBytes, hasRoom } = operation
       operation.room = null
@@ -326,14 +339,16 @@ export class OperationRunner {
   }
 
   /**
-   * Whether a resent write could undo another write to its key that came after its first attempt.
+   * Whether executing a resent write could undo a newer write: one that changed the same key after
+   * the resent write was first sent.
    */
   #mayUndo(operation: Operation, { found, known, live }: KeyState): boolean {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
     if (!known) {
-      // The key has no entry now. But another client may have written it after the first attempt,
-      // and that entry may have been evicted, expired or invalidated since.
+      // The key has no entry now. But another client may have written the key since this resent
+      // write was first sent, and that client's entry may have been evicted, expired or invalidated
+      // meanwhile.
       const { reason, ms } = this.#removalOf(operation.keyBytes())
       if (reason !== null && reason !== 'invalidated' && ms + PRECISION_MS > firstSentMs) return true
       return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
@@ -549,8 +564,8 @@ export class OperationRunner {
   }
 
   /**
-   * Executes a RENAME or COPY as one atomic unit. This is a separate method because a closure
-   * within the dispatching code would cause an allocation for every operation.
+   * Executes a RENAME or COPY as one atomic unit. This is a separate method because it creates a
+   * closure. Within `#dispatch`, that closure would cause an allocation for every operation.
    */
   #transferAsUnit(operation: Operation, state: KeyState): Outcome {
     return this.asUnit(false, () => this.#transfer(operation, state))
@@ -559,8 +574,8 @@ export class OperationRunner {
   /**
    * Executes RENAME and COPY. The target is normally written first, so that the source is kept if
    * memory runs out. RENAME of a large value deletes the source first and reuses its buffer for the
-   * target, which avoids a copy and evictions. That is safe because the atomic unit is by then
-   * exempt from memory checks, so writing the target cannot be refused.
+   * target, which avoids a copy and evictions. Writing the target cannot be refused then, because
+   * an atomic unit is exempt from memory checks after its first write.
    */
   #transfer(operation: Operation, state: KeyState): Outcome {
     const { value, valueStart, valueEnd, key, keyStart, keyEnd, condition } = operation
@@ -716,8 +731,8 @@ export class OperationRunner {
 
   /**
    * Sets the timestamp of an entry's tags. Invalidating a tag hides the entry only if the
-   * invalidation is later than this timestamp. A value that was computed under a lease gets the
-   * lease's timestamp, so that an invalidation during the computation hides the value too.
+   * invalidation is later than this timestamp. A value that was computed under a stampede lease
+   * gets the lease's timestamp, so that an invalidation during the computation hides the value too.
    */
   #stampTags(operation: Operation, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {

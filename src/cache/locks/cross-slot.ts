@@ -43,7 +43,10 @@ import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
 
-/** The most bytes that the stamps and length fields of one write take in a message. */
+/**
+ * An upper bound for the bytes that one write needs in a message for its timestamps and length
+ * fields.
+ */
 const WRITE_OVERHEAD_BYTES = 96
 
 export interface CrossSlotRequest {
@@ -69,11 +72,15 @@ interface Attempt {
   readonly request: CrossSlotRequest
   readonly deadlineMs: number
   /**
-   * When the first lock was granted or last renewed, by `Clock.now`. Locks expire after `LOCK_MS`.
+   * When the transaction's first slot lock was granted or last renewed, by `Clock.now`. Locks
+   * expire after `LOCK_MS`.
    */
   lockedMs: number
   readonly id: string
-  /** The keys of the transaction, grouped by the name of their primary, in the order of locking. */
+  /**
+   * The keys of the transaction, grouped by the member name of their primary. The groups are in the
+   * order in which the primaries are locked.
+   */
   readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
   readonly entries: LockedEntries
 }
@@ -84,8 +91,8 @@ export class CrossSlotTransactions {
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
   /**
-   * The number in the latest transaction ID. It starts at the current time in ms, so that a
-   * restarted member does not reuse the IDs of its previous process.
+   * The sequence number in the latest transaction ID. The sequence starts at the current time in
+   * ms, so that a restarted member does not reuse the IDs of its previous process.
    */
   #lastNumber: number
 
@@ -128,8 +135,10 @@ export class CrossSlotTransactions {
   }
 
   /**
-   * Executes the transaction once on the locked entries. Then commits or aborts it, or, if it has
-   * used predicted results, gets the real results from the primaries and executes it again.
+   * Executes the transaction once on the locked entries, and then commits or aborts it. The
+   * exception is an execution that had to predict the results of commands on large collections,
+   * which stay at their primaries. The real results are then fetched, and the transaction is
+   * executed again.
    */
   #execute(attempt: Attempt, operations: OperationRunner): void {
     const { clock, forwardTimeoutMs, hybrid } = this.#context
@@ -142,7 +151,8 @@ export class CrossSlotTransactions {
       this.#abort(attempt, keys.length, null)
       return
     }
-    // Check the response memory again, because other requests may have taken it during locking.
+    // Check again that memory for the response is available, because other requests may have taken
+    // that memory while the slots were being locked.
     const { room, requester, done } = request
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
@@ -153,8 +163,9 @@ export class CrossSlotTransactions {
     entries.beginRound(hybrid.physicalMs())
     request.run(operations)
     const { predicted } = entries
-    // If this one execution took over half of the locks' lifetime and the locks have expired, a
-    // retry would be too slow as well. So the transaction fails instead of starting again.
+    // The transaction is too slow if its locks have expired and this execution alone took over half
+    // of their lifetime. It then fails instead of starting again, because a retry would be just as
+    // slow.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
     if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
     else if (predicted.length > 0 && clock.now() >= deadlineMs)
@@ -165,9 +176,9 @@ export class CrossSlotTransactions {
   }
 
   /**
-   * Gets the real results of the commands whose results were only predicted in the last round:
-   * their primaries execute them speculatively. Primaries without such commands are called too,
-   * because the call renews their locks.
+   * Fetches the real results of the collection commands that the transaction's last execution could
+   * only predict. The primaries of the collections compute these results by speculative execution.
+   * The transaction's other primaries are called too, because the call renews their locks.
    */
   #speculate(attempt: Attempt, predicted: readonly RemoteCollection[], done: () => void): void {
     const sentMs = this.#context.clock.now()
@@ -192,7 +203,8 @@ export class CrossSlotTransactions {
         this.#abort(attempt, attempt.keys.length, results.find((result) => result instanceof CacheError) ?? null)
       else {
         attempt.lockedMs = sentMs
-        // Local calls return synchronously. Yield, so that many rounds do not block the event loop.
+        // If this member is the only primary, all calls have returned synchronously. Yield to the
+        // event loop, so that a transaction that is executed many times does not block it.
         if (attempt.keys.every(([name]) => name === this.#context.name())) this.#context.clock.soon(done)
         else done()
       }
@@ -203,7 +215,10 @@ export class CrossSlotTransactions {
     this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request, deadlineMs))
   }
 
-  /** Groups keys by their primary, sorted by its name. `null` while a slot has no known primary. */
+  /**
+   * Groups the keys by their primary, and sorts the groups by member name. Returns `null` if the
+   * slot of any key has no known primary.
+   */
   #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
     const { ownership, name } = this.#context
     // `route` returns `null` for a slot that is locked on this member, so check `isPrimary` first.
@@ -213,7 +228,10 @@ export class CrossSlotTransactions {
     return byName.has('') ? null : [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  /** Locks the slots of the `i`th primary and the following ones. */
+  /**
+   * Asks the transaction's primaries one after the other to lock their slots, starting with the
+   * primary at index `i`.
+   */
   #lock(attempt: Attempt, i: number, done: () => void): void {
     const next = attempt.keys[i]
     if (next === undefined) {

@@ -3,9 +3,11 @@
  *
  * `LockedEntries` takes the place of the store and of replication for an `OperationRunner`: reads
  * find the entries that the primaries have sent, and writes stay here until the primaries get them
- * with the release of their locks. Only declared keys exist. A large collection has a placeholder
- * (`remote-collection.ts`), and its writes are deltas. A transaction with placeholders is executed
- * in several rounds, each from the locked state.
+ * with the release of their locks. Only the keys that the transaction has declared can be used. A
+ * large collection stays at its primary and is represented here by a placeholder
+ * (`remote-collection.ts`). Writes to it are recorded as deltas. A transaction with placeholders is
+ * executed several times. Each execution, called a round, starts from the entries as they were
+ * locked.
  */
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { AtomicUnit } from '../../model/atomic-unit.ts'
@@ -34,13 +36,17 @@ export class LockedEntries
   /** The keys that the transaction has declared, as latin1. It may use no others. */
   readonly #keys = new Set<string>()
   /**
-   * The entries by key (as latin1). `#locked` holds them as the primaries sent them. `#entries`
-   * also includes the writes of the current round.
+   * Two maps of the transaction's entries, by key (as latin1). `#locked` holds the entries as the
+   * primaries sent them. `#entries` also includes the writes of the transaction's current
+   * execution.
    */
   readonly #locked = new Map<string, Entry>()
   readonly #entries = new Map<string, Entry>()
   readonly #remote = new Map<string, RemoteCollection>()
-  /** The writes to commit, by key: the final entry, or all deltas of a remote collection. */
+  /**
+   * The writes to commit, by key. A key normally has one write, its final entry. A large collection
+   * that has stayed at its primary has one delta for each change.
+   */
   readonly #written = new Map<string, LockedWrite[]>()
   /**
    * An atomic unit that exists only because `OperationRunner` requires one. At the commit, each
@@ -51,8 +57,9 @@ export class LockedEntries
   readonly #full: ReadonlySet<number>[] = []
   readonly #missing = new Map<string, Version>()
   /**
-   * The versions of watched keys that do not exist, as their primaries sent them. `watch` records
-   * nothing, because only the primary of a key can track it.
+   * The versions that WATCH has assigned to keys that do not exist, as the primaries of these keys
+   * sent them. The method `watch` records nothing here, because only a key's primary can track
+   * changes of the key.
    */
   readonly missing: Store['missing'] = {
     versionOf: (key) => this.#missing.get(key.toString('latin1')) ?? null,
@@ -61,12 +68,13 @@ export class LockedEntries
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
   /**
-   * The keys of this round's writes that changed nothing, such as a DEL of a missing key. Their
-   * primaries still log these writes, to detect conflicts after a split brain.
+   * The keys of the writes that changed nothing in the transaction's current execution, such as a
+   * DEL of a missing key. Their primaries still log these writes, to detect conflicts after a split
+   * brain.
    */
   idleKeys: Buffer[] = []
   #hasLeases = false
-  /** The time against which this round checks expiry, in ms since 1970. */
+  /** The time against which the transaction's current execution checks expiry, in ms since 1970. */
   nowMs = 0
 
   constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>) {
@@ -75,8 +83,9 @@ export class LockedEntries
   }
 
   /**
-   * Always returns `null`. A slot's term is only needed to validate the versions of watched missing
-   * keys, and the primaries did that before they sent these versions.
+   * Always returns `null`. Operations need a slot's leadership term only to check that the version
+   * of a watched, missing key is still valid. The key's primary has already checked that before it
+   * sent the version.
    */
   term(): null {
     return null
@@ -91,14 +100,18 @@ export class LockedEntries
   }
 
   /**
-   * The remote collections for which this round has used predicted results. If there are any, this
-   * round's writes are not committed, and the transaction is executed again.
+   * The remote collections for which the transaction's current execution has used predicted results
+   * instead of real ones. If there are any, the writes are not committed, and the transaction is
+   * executed again.
    */
   get predicted(): RemoteCollection[] {
     return [...this.#remote.values()].filter(({ isPredicted }) => isPredicted)
   }
 
-  /** Whether the writes need more memory at a primary that is full. O(entries) per full primary. */
+  /**
+   * Whether the transaction's writes need more memory at a primary whose store is full. O(entries)
+   * for each such primary.
+   */
   get needsMissingMemory(): boolean {
     const grows = (slots: ReadonlySet<number>): boolean =>
       valueBytesIn(slots, this.#entries) > valueBytesIn(slots, this.#locked)
@@ -106,7 +119,8 @@ export class LockedEntries
   }
 
   /**
-   * Adds the response to `LOCK` from the primary of `keys`. Its entries are kept without a copy.
+   * Adds the entries that the primary of `keys` has returned when it locked their slots. The
+   * entries are kept without being copied.
    */
   addLocked({ entries, remote, leases, missing, isFull }: Locked, keys: readonly Buffer[]): void {
     for (const key of keys) this.#keys.add(key.toString('latin1'))
@@ -124,8 +138,9 @@ export class LockedEntries
 
   /**
    * Starts a new round (one execution of the transaction), and drops the writes of the previous
-   * round. The previous round's time is reused unless it is older than half of `LOCK_MS`, so that
-   * commands that depend on the time give the same results again.
+   * round. The new round keeps the previous round's `nowMs`, so that commands that depend on the
+   * time give the same results again. `nowMs` is updated only if it is older than half of
+   * `LOCK_MS`.
    */
   beginRound(nowMs: number): void {
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
@@ -144,7 +159,10 @@ export class LockedEntries
     return this.#keys.has(key.toString('latin1', keyStart, keyEnd))
   }
 
-  /** Returns the remote collection under the operation's key, if its entry is a placeholder. */
+  /**
+   * If the operation's key holds a large collection that has stayed at its primary, returns the
+   * object that represents that collection.
+   */
   remoteAt({ key, keyStart, keyEnd }: Operation): RemoteCollection | undefined {
     return this.commands.collections.get(this.#entries.get(key.toString('latin1', keyStart, keyEnd))?.value ?? NO_BYTES)
   }
@@ -229,8 +247,9 @@ export class LockedRunner extends OperationRunner {
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
     remote.needValue()
-    // The operation needs the whole collection, which will be fetched before the next round. For
-    // this round, predict the result as if the key did not exist.
+    // The operation needs the whole collection, which is still at its primary. The collection will
+    // be fetched before the transaction is executed again. Until then, answer as if the key did not
+    // exist.
     return new Result()
   }
 

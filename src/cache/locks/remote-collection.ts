@@ -8,9 +8,10 @@
  * predicted commands of a round are sent together. Only a round without any prediction is
  * committed.
  *
- * Each round repeats the earlier commands, so a long chain of dependent commands is cheaper on a
- * copy. The collection is therefore fetched once the commands and results of all rounds are as
- * large as the collection. That at most doubles the cost (the ski rental problem).
+ * Each round repeats the earlier commands, so a long chain of dependent commands is cheaper to run
+ * on a local copy of the collection. The collection is therefore fetched once the commands and
+ * results of all rounds are as large as the collection. That at most doubles the cost (the ski
+ * rental problem).
  */
 import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../collections/index.ts'
 import { MIN_DELTA_BYTES } from '../../model/delta.ts'
@@ -36,13 +37,17 @@ interface Step {
 }
 
 export class RemoteCollection {
-  /** The entry at the primary. Its value is the placeholder until the collection is fetched. */
+  /**
+   * The collection's entry as its primary has sent it. The entry's value is a placeholder until the
+   * whole collection is fetched.
+   */
   readonly entry: Entry
   /** Size of the value at the primary. */
   readonly bytes: number
   /**
-   * The commands whose real results are known, in order of execution. `#position` is the index of
-   * the next one that the current round is expected to repeat.
+   * The commands whose real results the primary has already returned, in order of execution. Each
+   * new execution of the transaction is expected to repeat them. `#position` is the index of the
+   * command that should come next.
    */
   readonly #steps: Step[] = []
   #position = 0
@@ -50,28 +55,32 @@ export class RemoteCollection {
   #needsValue = false
   #wasRefused = false
   /**
-   * `#lastPosition` is the number of known results that the previous round used. `#mostGained` is
-   * the largest increase of that number from one round to the next.
+   * These two fields measure how fast the transaction advances from one execution to the next.
+   * `#lastPosition` is the number of commands for which the previous execution had real results.
+   * `#mostGained` is the largest increase of that number between two executions.
    */
   #lastPosition = 0
   #mostGained = 0
   /**
-   * The total size of the commands and results of all rounds. Once it reaches the size of the
-   * collection, fetching the whole collection is cheaper than further speculative execution.
+   * The total size of the commands and results, summed over all executions of the transaction. Once
+   * this sum reaches the size of the collection, fetching the whole collection is cheaper than
+   * further speculative execution.
    */
   #usedBytes = 0
 
   constructor(entry: Entry, bytes: number) {
-    // The placeholder value has the header of a collection with one item. It is longer than
-    // `MIN_DELTA_BYTES`, so that EXPIRE writes a delta instead of storing the placeholder as the
-    // value.
+    // Build a placeholder for the value, which stays at the primary. The placeholder has the header
+    // of a collection with one item. It is longer than `MIN_DELTA_BYTES`, so that EXPIRE writes a
+    // delta. For a shorter value, EXPIRE would write the whole value, and so store the placeholder.
     const placeholder = Buffer.alloc(MIN_DELTA_BYTES + 1)
     placeholder.set([entry.kind, 1])
     this.entry = entry.setValue(placeholder)
     this.bytes = bytes
   }
 
-  /** Whether this round has used a predicted result. */
+  /**
+   * Whether the transaction's current execution has used a predicted result for this collection.
+   */
   get isPredicted(): boolean {
     return this.#needsValue || this.#predicted.length > 0
   }
@@ -85,7 +94,8 @@ export class RemoteCollection {
   }
 
   /**
-   * Records that an operation needs the whole collection, which is then fetched for the next round.
+   * Records that an operation needs the whole collection. The collection is then fetched before the
+   * transaction is executed again.
    */
   needValue(): void {
     this.#needsValue = true
@@ -93,9 +103,9 @@ export class RemoteCollection {
 
   /**
    * Returns the result of the transaction's next command: the real result if it is known, else a
-   * prediction. `null` tells the caller to predict the result that a missing key would give.
-   * `too many` means that this round has made too many predictions and should end, because wrong
-   * predictions could keep a script's loop running forever.
+   * prediction. `null` tells the caller to predict the result that a missing key would give. `too
+   * many` means that this execution of the transaction has reached its limit of predictions and
+   * should end, because wrong predictions could keep a script's loop running forever.
    */
   next(command: Buffer): SpeculatedCommand | null | 'too many' {
     const steps = this.#steps
@@ -107,9 +117,9 @@ export class RemoteCollection {
     steps.length = this.#position
     this.#mostGained = Math.max(this.#mostGained, this.#position - this.#lastPosition)
     if (this.#predicted.length >= MIN_PREDICTIONS + PREDICTION_GROWTH * this.#mostGained) {
-      // Try to end the script's loop by alternating between an error and "key is missing". The
-      // error alone is not enough, because a script may ignore errors and loop until the collection
-      // is empty.
+      // The limit of predictions is reached, so the script may be in an endless loop. Try to end
+      // that loop by answering alternately with an error and with "key is missing". The error alone
+      // is not enough, because a script may ignore errors and loop until the collection is empty.
       this.#wasRefused = !this.#wasRefused
       return this.#wasRefused ? 'too many' : null
     }
@@ -119,9 +129,10 @@ export class RemoteCollection {
   }
 
   /**
-   * Records whether the command of the last `next` call failed because its result was too large. If
-   * the command fared differently in the previous round, the known results of all later commands
-   * are dropped, because they assumed another state of the collection.
+   * Records whether the most recent command (see `next`) failed because its result was too large.
+   * Such a command does not change the collection. So if the command failed in only one of this and
+   * the previous execution of the transaction, the known results of all later commands are dropped:
+   * they assumed another state of the collection.
    */
   setRefused(isRefused: boolean): void {
     const step = this.#steps[this.#position - 1]
@@ -131,7 +142,8 @@ export class RemoteCollection {
   }
 
   /**
-   * Builds the request for the primary: to execute the predicted commands, or to send the value.
+   * Builds the request to the collection's primary. It asks either for the real results of the
+   * predicted commands, or for the whole collection.
    */
   request(): SpeculationRequest {
     const { entry } = this
@@ -143,7 +155,10 @@ export class RemoteCollection {
     return { ...base, earlier, commands: this.#predicted }
   }
 
-  /** Stores the primary's response to `request` for the next round. Its bytes are not copied. */
+  /**
+   * Stores the primary's response to `request`, for the next execution of the transaction. The
+   * bytes of the response are not copied.
+   */
   received({ value, speculated }: SpeculationResponse): void {
     if (value !== null) this.entry.setValue(value)
     for (const [i, command] of this.#predicted.slice(0, speculated.length).entries())
@@ -154,17 +169,21 @@ export class RemoteCollection {
 
 /**
  * A command runner that also handles large collections that have stayed at their primary. A command
- * on such a collection gets its result from an earlier round, or a predicted result.
+ * on such a collection is not executed here. It gets the result that the primary has returned for
+ * it earlier, or else a predicted result.
  */
 export class RemoteCommands extends CommandRunner {
-  /** The remote collections, by the buffer of their placeholder. */
+  /**
+   * The large collections that have stayed at their primaries. The map's key is the placeholder
+   * buffer that stands in for the collection's value.
+   */
   readonly collections = new Map<Buffer, RemoteCollection>()
-  /** True if a primary had no memory for a command of this round. */
+  /** True if a primary had no memory for a command of the transaction's current execution. */
   lacksMemory = false
   /**
    * The commands with a random choice (such as SPOP) that ran on locally held collections, in
-   * order. They include their random number, and are kept so that the next round makes the same
-   * choices.
+   * order. Each command includes its random number. They are kept so that the next execution of the
+   * transaction makes the same choices.
    */
   readonly #random: Buffer[] = []
   #randomCount = 0
@@ -204,8 +223,9 @@ export class RemoteCommands extends CommandRunner {
   }
 
   /**
-   * Returns the command with the random number that it had in the previous round. The command then
-   * picks the same items again, so that later commands that use these items stay the same too.
+   * Returns the command with the random number that it had in the previous execution of the
+   * transaction. The command then picks the same items again, so that later commands that use these
+   * items stay the same too.
    */
   #asInLastRound(command: Buffer): Buffer {
     const i = this.#randomCount++

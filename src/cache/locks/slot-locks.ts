@@ -58,7 +58,10 @@ interface LockRequest {
 interface Lock {
   readonly slots: ReadonlySet<number>
   timer: Timer
-  /** The total size of the large collections that this transaction has fetched whole. */
+  /**
+   * The total size of the large collections that this transaction has fetched in full from this
+   * primary.
+   */
   fetchedBytes: number
 }
 
@@ -86,7 +89,10 @@ export class SlotLocks {
     calls.handle(UNLOCK, (request, respond) => this.unlock(request, respond))
   }
 
-  /** Handles `LOCK`. Transactions of this member call it directly. */
+  /**
+   * Locks slots for a transaction. Other members reach this method through the `LOCK` call, and
+   * this member's own transactions call it directly.
+   */
   lock({ id, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
     const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))
@@ -128,8 +134,8 @@ export class SlotLocks {
 
   #respond({ id, keys, slots, respond }: LockRequest): void {
     const { limits, ownership, store } = this.#context
-    // All entries are returned in one message, so the limit for the commit message applies here
-    // too.
+    // The locked entries are returned in a single message. So their size is also capped by
+    // `MAX_WRITTEN_BYTES`, the limit for the single message that carries the commit.
     const maxBytes = Math.min(MAX_LOCKED_BYTES + 2 * limits.maxValueBytes, MAX_WRITTEN_BYTES)
     const isFull = this.#isFull(slots)
     const found = new Entry()
@@ -146,7 +152,8 @@ export class SlotLocks {
       return bytes > maxBytes ? [] : [found.copy()]
     }
     const entries = keys.flatMap(copyOf)
-    // Send the leases of the keys too, because the writes of the transaction check and end them.
+    // Send the stampede leases of the keys too, because the transaction's writes check and end
+    // these leases.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
     const missing = keys.flatMap((key) => {
       const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
@@ -159,7 +166,10 @@ export class SlotLocks {
     }
   }
 
-  /** Handles `SPECULATE`. Transactions of this member call it directly. */
+  /**
+   * Executes a transaction's commands speculatively on locked collections. Other members reach this
+   * method through the `SPECULATE` call, and this member's own transactions call it directly.
+   */
   speculate({ id, speculations }: ValueOf<typeof SPECULATE.request>): ValueOf<typeof SPECULATE.response> {
     const lock = this.#locks.get(id)
     if (lock === undefined) return 'refused'
@@ -224,14 +234,18 @@ export class SlotLocks {
     return this.#context.ownership.write(entry.setValue(buffer, start, end), slot, undefined, delta)
   }
 
-  /** Handles `UNLOCK`. Transactions of this member call it directly. */
+  /**
+   * Applies a transaction's writes and releases its locks. Other members reach this method through
+   * the `UNLOCK` call, and this member's own transactions call it directly.
+   */
   unlock(request: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
     const { id, ack, ackMs, writes, idleKeys } = request
     const lock = this.#locks.get(id)
     const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
-    // This member's majority lease has lapsed, but may be renewed within a round trip. Retry later
-    // instead of refusing, because other primaries may have committed their part already.
+    // This member may not write at the moment, because its majority lease has lapsed. The lease may
+    // be renewed within a round trip. So retry the commit later instead of refusing it, because
+    // other primaries may have committed their part of the transaction already.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
       const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
       const later = { ...request, writes: kept, idleKeys: idleKeys.map((key) => Buffer.from(key)) }
@@ -262,9 +276,9 @@ export class SlotLocks {
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, ackMs, (confirmed) => {
-          // Mark the writes as acknowledged as soon as one slot is confirmed. If this member lost
-          // that slot while it waits for the other slots, the confirmed writes would otherwise
-          // count as failed.
+          // Mark the transaction's writes as acknowledged as soon as the replicas of one slot have
+          // confirmed them. Writes that are not marked count as failed if this member loses their
+          // slot, which could happen while it waits for the replicas of the other slots.
           if (confirmed) acknowledge()
           done(confirmed)
         })

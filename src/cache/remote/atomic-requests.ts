@@ -112,8 +112,9 @@ export class AtomicRequests {
   }
 
   /**
-   * Finishes a script that has paused: keeps its slot locked until the promise `rest` resolves, and
-   * then waits until replicas and the disk have the script's writes.
+   * Finishes a script that has paused and continues asynchronously. The promise `rest` resolves
+   * when the script ends. The slot stays locked until then. Afterwards, this method waits until the
+   * replicas and the disk have the script's writes.
    */
   finishLater(
     rest: Promise<void>,
@@ -127,8 +128,9 @@ export class AtomicRequests {
     ownership.lockSlots([slot])
     void rest.then(() => {
       ownership.unlockSlots([slot])
-      // Run the queued requests before responding. Otherwise the client's next script could lock
-      // the slot again, and the queued requests would starve.
+      // Run the requests that have queued up for the locked slot before responding to the script's
+      // client. Otherwise that client's next script could lock the slot again, and the queued
+      // requests would starve.
       this.#router.retryQueued()
       this.#executor.confirmEarlierWrites(slot, ack, diskChanges, confirmMs, done)
     })

@@ -71,7 +71,10 @@ export function readValue(reader: ByteReader, entry: Entry, into: Result): Outco
   return into
 }
 
-/** Writes the results of a command batch in the same form as those of single operations. */
+/**
+ * Encodes the results of the plain GETs and SETs that another member has forwarded in a batch. The
+ * encoding is the same as for operations that are executed one by one.
+ */
 export class MemberBatchResponses implements BatchResponses {
   writer: ByteWriter
 
@@ -107,9 +110,10 @@ const LENGTH_BYTES = 4
 const PLAIN_KEY_AT = CONDITION_AT + 1 + LENGTH_BYTES
 
 /**
- * Fills `batch` with up to `count` encoded operations from `buffer[at]` on, and returns their
- * number. Stops at the first operation that is not a plain GET or SET, or whose key is not in the
- * slot that the sender has stated. The caller decodes that operation with `readOperation`.
+ * Decodes plain GETs and SETs from a batch message into `batch`, and returns their number. Starts
+ * at `buffer[at]`, and decodes at most `count` operations. Stops at the first operation that is not
+ * a plain GET or SET, or whose key is not in the slot that the sender has stated. The caller
+ * decodes that operation with `readOperation`.
  */
 export function readCommandBatch(buffer: Buffer, at: number, count: number, batch: RequestBatch): number {
   const most = Math.min(count, BATCH_CAPACITY)

@@ -47,7 +47,8 @@ const MAX_IDLE = 16
 const MAX_IDLE_BYTES = 64 * 1024
 
 /**
- * Starts the retry of an operation: either routes `request`, or puts `unexecuted` into a new batch.
+ * Starts the retry of an operation, which it gets in two forms. The function either passes
+ * `request` to the router, or puts `unexecuted` into a new batch.
  */
 type BeginRetry = (request: RemoteRequest, unexecuted: Unexecuted) => void
 
@@ -56,7 +57,10 @@ export class BatchSender {
   readonly #router: RequestRouter
   readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
-  /** The batches that were not sent yet: at most one for each member and kind. */
+  /**
+   * The batches that are still collecting operations and were not sent yet. There is at most one
+   * for each combination of receiving member and batch kind.
+   */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
   /**
@@ -81,8 +85,9 @@ export class BatchSender {
    */
   #isBusy = false
   /**
-   * Since when every event-loop turn has brought new operations or responses, by `Clock.now`.
-   * Infinite once the collected batches have been released for sending.
+   * The start of the current busy period, by `Clock.now`. In a busy period, every event-loop turn
+   * brings new operations or responses, and sending is deferred so that batches can grow. The value
+   * is infinite outside a busy period.
    */
   #busySinceMs = Number.POSITIVE_INFINITY
 
@@ -134,9 +139,10 @@ export class BatchSender {
   }
 
   /**
-   * Chooses the kind of batch for an operation that goes to its primary. The kind is `acknowledged`
-   * if the operation waits for a replica. It is also `acknowledged` if the caller's previous
-   * operation is in such a batch, so that the two stay in order.
+   * Chooses the kind of batch for an operation that goes to its primary. An operation that waits
+   * for a replica's acknowledgement goes into a batch of the kind `acknowledged`. So does an
+   * operation whose caller has its previous operation in such a batch, so that the two stay in
+   * order.
    */
   #kindAtPrimary({ ack, batch, isBatched }: Operation, name: string): BatchKind {
     if (ack !== AckMode.Local) return 'acknowledged'
@@ -144,8 +150,9 @@ export class BatchSender {
   }
 
   /**
-   * If the caller's previous operation (`operation.batch`) is in an unsent batch of replica reads
-   * that can take this read too, returns the member that gets this batch. Otherwise returns `null`.
+   * Finds the replica for a pipelined read. If the caller's previous operation is in an unsent
+   * batch of replica reads, and this read can join that batch, returns the name of the member that
+   * will receive the batch. Otherwise returns `null`.
    */
   copyOf(operation: Operation): string | null {
     return this.#collecting.find((batch) => batch.kind === 'replica-read' && takes(batch, operation))?.name ?? null
@@ -286,9 +293,10 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
-    // Decide whether to stop sending reads to this replica for a while. An error is no reason, nor
-    // is a lack of response memory. After a read that lacked memory, the replica returns the later
-    // reads of that slot unexecuted to keep their order, which is no reason either.
+    // A replica that has not answered a read gets no reads for a while, unless it is evidently
+    // available. It counts as available if it returned an error, or if the read only lacked
+    // response memory. The same holds if an earlier read of this slot is being retried, because the
+    // replica then returns the later reads unexecuted just to keep their order.
     const isAvailable =
       how === ResponseStatus.Error || how === ResponseStatus.NoRoom || batch.retries.has(batch.slot(i))
     if (batch.kind === 'replica-read' && !isAvailable) this.#replicaReads.avoid(batch.name)
@@ -374,8 +382,8 @@ export class BatchSender {
       if (request.neededRoom) retry.deadlineMs = this.#context.clock.now() + this.#context.forwardTimeoutMs
       if (error === null) done(null, outcome)
       else done(error, null)
-      // Retry the queued operations in a later turn. The response to the batch may still be being
-      // read, and may add further operations to the queue.
+      // Retry the queued operations in a later event-loop turn, because the rest of the batch's
+      // response may not have been read yet, and may add further operations to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
     }
     const request = this.#router.requestFor(operation, retry.slot, finish)
@@ -383,8 +391,9 @@ export class BatchSender {
   }
 
   /**
-   * Sends the queued operations to their primary as one batch. If the primary is unknown or is this
-   * member, or the deadline has passed, retries only the first operation.
+   * Retries the operations that are queued for one slot, by sending them to the slot's primary as
+   * one batch. Only the first operation is retried, on its own, if the primary is unknown or is
+   * this member, or if the deadline has passed.
    */
   #retryQueue(retry: SlotRetry): void {
     const { slot, deadlineMs, queue } = retry

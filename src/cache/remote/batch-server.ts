@@ -75,8 +75,9 @@ export class BatchServer {
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
   /**
-   * The earlier part of the response, if it contains writes that still wait for a replica.
-   * `#response` holds the results after them. `null` if no write of this batch waits.
+   * The beginning of the batch's response, if it includes writes that still wait for a replica. The
+   * results that follow these writes are collected in `#response`. `null` if no write of this batch
+   * waits.
    */
   #late: LateResponse | null = null
   readonly #responses = new MemberBatchResponses(this.#response)
@@ -102,8 +103,9 @@ export class BatchServer {
   }
 
   /**
-   * `batchRunner` must have separate counters that are not reported. The forwarding member has
-   * already counted these requests, and they would otherwise be counted twice.
+   * The argument `batchRunner` must have its own counters, which are not reported as metrics. The
+   * member that forwarded the requests has already counted them, so they would otherwise be counted
+   * twice.
    */
   constructor(
     context: Context,
@@ -226,9 +228,9 @@ export class BatchServer {
     // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
     const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
     const keptBytes = this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
-      // `NoRoomError` (result too large) is reported synchronously. So the slot is marked before
-      // the next operation of the batch runs, and no later operation on the slot overtakes this
-      // one.
+      // If the result is too large, later operations on this slot must not overtake this one, which
+      // its sender will repeat. `NoRoomError` is reported synchronously, so the slot is added to
+      // `#heldSlots` before the next operation of the batch runs.
       if (error instanceof NoRoomError) this.#heldSlots.add(slot)
       const writer = new ByteWriter(64)
       if (error === null) writeOutcome(writer.u8(ResponseStatus.Done), outcome)

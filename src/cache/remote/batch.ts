@@ -17,8 +17,8 @@ const SENT_BYTES = 6
 const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /**
- * The initial buffer size of a batch in bytes. It is small because batches pile up, as many as one
- * per client, while their receiver does not respond.
+ * The initial buffer size of a batch in bytes. It is small because many batches can exist at once:
+ * while a member does not respond, as many as one batch per client piles up for it.
  */
 const CAPACITY = 512
 const NOBODY: Done<Outcome> = () => {}
@@ -37,7 +37,7 @@ export interface SlotRetry {
   readonly slot: number
   readonly account: object | undefined
   deadlineMs: number
-  /** Number of operations that are being retried alone. */
+  /** The number of operations whose retry is in progress as a single request, outside any batch. */
   inFlight: number
   /** Operations to retry, in order, once `inFlight` is 0. */
   readonly queue: Unexecuted[]
@@ -185,10 +185,10 @@ export class Batch {
   }
 
   /**
-   * Returns the indices of the unanswered operations that are followed in this batch by a pipelined
-   * write to the same key. These operations must not be resent, because the later write may have
-   * been executed: a resent write would undo it, and a resent read would return its value too
-   * early.
+   * Returns the indices of the unanswered operations that must not be resent. These are the
+   * operations that are followed in this batch by a pipelined write to the same key. That later
+   * write may have been executed already. A resent write would then undo it, and a resent read
+   * would wrongly see it.
    */
   overwritten(): ReadonlySet<number> {
     const overwritten = new Set<number>()

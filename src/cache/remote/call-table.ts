@@ -111,8 +111,9 @@ const scanQuery: Layout<ScanQuery> = {
 }
 
 /**
- * One member's part of an ordered scan: its entries after the key `after`, and the last key that it
- * examined (`null` if it has reached the end).
+ * Asks a member for its part of an ordered scan. The response has the member's entries after the
+ * query's key `after`, and the last key that the member examined (`null` if it has reached the
+ * end).
  */
 export const SCAN = fanOut(
   CallKind.Scan,
@@ -120,7 +121,10 @@ export const SCAN = fanOut(
   nullable(struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) })),
 )
 
-/** One member's part of a cursor scan: its entries with positions before the cursor `end`. */
+/**
+ * One member's part of a page of a cursor scan: the entries that it found, each with its cursor
+ * position, and the cursor `end` at which it stopped.
+ */
 const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
 /** Asks for about `count` keys of one database, starting at a cursor, for SCAN. */
 export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database: u8 }), cursorPage)
@@ -137,22 +141,29 @@ export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
  */
 export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
-/** The highest version stamp that a member knows, and the time of its hybrid clock in ms. */
+/**
+ * A member's clocks: the highest version timestamp that it knows, and the time of its hybrid clock
+ * in ms.
+ */
 const clocks = struct({ latest: stamp, stampMs: u48 })
 export type Clocks = ValueOf<typeof clocks>
 
 /**
- * Asks for a member's clocks before a flush or invalidation. If the request includes an
- * invalidation rule, the receiver applies the rule at once to all matching entries that it has so
- * far.
+ * Asks for a member's clocks before a flush or invalidation. The request may include an
+ * invalidation rule. The receiver then immediately invalidates all its existing entries that match
+ * the rule.
  */
 export const CLOCK = call(CallKind.Clock, nullable(rule), clocks)
-/** Deletes the entries of a database up to a stamp. The number `DATABASES` means all databases. */
+/**
+ * Deletes the entries of a database whose version timestamp is at most `stamp`. If `database`
+ * equals `DATABASES`, all databases are flushed.
+ */
 export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
 export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
 /**
- * Invalidates tags. `latest` is the highest version stamp that any member has reported. The stamps
- * in `rules` may be later, because they include a safety margin if a member was not reached.
+ * Invalidates tags. `latest` is the highest version timestamp that any member has reported. The
+ * timestamps in `rules` may be later, because they include a safety margin if a member was not
+ * reached.
  */
 export const INVALIDATE_TAGS = call(
   CallKind.InvalidateTags,
@@ -163,9 +174,9 @@ export const INVALIDATE_TAGS = call(
 /** Delivers a message to the receiver's subscribers of a channel. Returns their number. */
 export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
 /**
- * For WAIT: asks a primary, for each of its replicas, how many ms back that replica has all writes
- * to the slots (see `wait-for-replicas.ts`). The response `null` means that the caller must look up
- * the primaries again and repeat the call.
+ * For WAIT: asks a primary how far back each of its replicas has all writes to the slots. The
+ * response has one duration in ms per replica (see `wait-for-replicas.ts`). The response `null`
+ * means that the caller must look up the primaries again and repeat the call.
  */
 export const WAIT = call(
   CallKind.Wait,
@@ -188,10 +199,10 @@ const locked = struct({
 export type Locked = ValueOf<typeof locked>
 
 /**
- * Locks the slots of `keys` for the transaction `id`, and returns the existing entries and leases
- * of these keys. Refused if the receiver is not the primary, or if the slots stay locked for
- * `waitMs`. `id` includes the caller's name, because the call may be relayed by a third member, and
- * the receiver then cannot tell the caller from the connection.
+ * Locks the slots of `keys` for the transaction `id`, and returns the existing entries and stampede
+ * leases of these keys. Refused if the receiver is not the primary, or if the slots stay locked for
+ * `waitMs`. `id` includes the caller's member name, because the call may be relayed by a third
+ * member, and the receiver then cannot tell the caller from the connection.
  */
 export const LOCK = call(
   CallKind.Lock,
@@ -225,8 +236,9 @@ const speculatedCommand = struct<SpeculatedCommand>({
   emptied: bool,
 })
 /**
- * The response for one collection. `value` is the whole collection, if that was requested.
- * Otherwise `tried` has the results of the commands, possibly only of the first few.
+ * The result of speculative execution on one collection. `value` is the whole collection, if that
+ * was requested. Otherwise `speculated` has the results of the commands, possibly only of the first
+ * few.
  */
 const speculationResponse = struct({ value: nullable(block), speculated: list(u32, speculatedCommand) })
 export type SpeculationResponse = ValueOf<typeof speculationResponse>
@@ -293,8 +305,8 @@ export const MEMBER_STATS = call(
 /** Asks the receiver to leave the cluster permanently. */
 export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
 /**
- * Makes the receiver force a failover of the slots that wait for an absent member. Returns the
- * number of these slots. See `Topology.forceFailover`.
+ * Makes the receiver force a failover of the slots whose failover is waiting for an absent member.
+ * Returns the number of these slots. See `Topology.forceFailover`.
  */
 export const FORCE_FAILOVER = call(CallKind.ForceFailover, nothing, u32)
 /** Asks when and why the receiver has removed a stored key. The response is JSON. */

@@ -56,7 +56,10 @@ export class ClusterCommands implements Cluster {
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
-  /** The callers that wait for the next count of keys. `null` unless a count is in progress. */
+  /**
+   * The callers that arrived while the keys were being counted, and that wait for the following
+   * count. `null` unless a count is in progress.
+   */
   #nextSizes: Done<Sizes>[] | null = null
 
   constructor(context: Context, fanOut: FanOut) {
@@ -149,7 +152,10 @@ export class ClusterCommands implements Cluster {
     this.#tellOthers(FLUSH, { stamp, database }, [], () => {})
   }
 
-  /** Invalidates the keys with a stored prefix. See `Cache.invalidate`. */
+  /**
+   * Invalidates the keys that begin with `prefix`, which includes the database prefix. See
+   * `Cache.invalidate`.
+   */
   invalidate(prefix: Buffer, done: Done<FlushResult>): void {
     if (this.#context.store.rules.isFull) {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
@@ -161,10 +167,10 @@ export class ClusterCommands implements Cluster {
         this.#context.ownership.invalidate(rule)
         this.#tellOthers(INVALIDATE, rule, unreached, done)
       }
-      // If some members were not reached, their clocks are unknown, so the rule's timestamp gets a
-      // safety margin. Wait until that margin has passed before applying the rule. A rule dated in
-      // the future would force new writes to take future versions, which would wrongly win over
-      // later writes on the unreached members.
+      // If some members were not reached, their clocks are unknown, so a safety margin is added to
+      // the timestamp of the invalidation rule. Wait until that margin has passed before applying
+      // the rule. A rule dated in the future would force new writes to take future versions, which
+      // would wrongly win over later writes on the unreached members.
       if (unreached.length === 0) invalidateUpTo(clocks.latest)
       else this.#context.clock.after(FLUSH_MARGIN_MS, () => invalidateUpTo(withMargin(clocks)))
     })
@@ -178,9 +184,10 @@ export class ClusterCommands implements Cluster {
       return
     }
     this.#askClocks(null, done, ({ latest }, unreached) => {
-      // If some members were not reached, the rule's timestamp gets a safety margin. The margin is
-      // added to the clock, not to `latest`. `latest` may already include the margin of an earlier
-      // invalidation, so margins would accumulate.
+      // If some members were not reached, their clocks are unknown, so the invalidation is dated
+      // ahead by a safety margin. The margin is added to this member's clock, not to the highest
+      // known version timestamp (`latest`). That timestamp may already include the margin of an
+      // earlier invalidation, so margins would accumulate.
       const aheadMs = hybrid.stampMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
       const rules = hashes.map((hash) => ({ ms, counter, hash }))
@@ -191,9 +198,10 @@ export class ClusterCommands implements Cluster {
 
   #invalidateTagsHere(latest: Stamp, rules: readonly TagRule[]): void {
     const { hybrid, store } = this.#context
-    // Advance the clock past the highest stamp of all members. Otherwise a lease granted after this
-    // invalidation could get an earlier stamp, and the value computed under it would be hidden.
-    // `latest` does not include the safety margin of the rules.
+    // Advance the clock past `latest`, the highest version timestamp of all members (without any
+    // safety margin of these rules). Otherwise a stampede lease that is granted after this
+    // invalidation could get an earlier timestamp, and the invalidation would hide the value that
+    // is computed under the lease.
     hybrid.observe(latest)
     store.invalidateTags(rules, hybrid.physicalMs())
   }
@@ -233,7 +241,8 @@ export class ClusterCommands implements Cluster {
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Report members that did not answer as unreached. Their clocks are unknown, so they may hold
-      // entries that are newer than the resulting stamp and survive the flush or invalidation.
+      // entries that are newer than the timestamp of the flush or invalidation, and that therefore
+      // survive it.
       next([...clocks.values()].reduce(laterClocks, own), [
         ...unreachable,
         ...names.filter((name) => !clocks.has(name)),
@@ -242,16 +251,16 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Returns this member's clocks. If `asked` is given, the keys with its prefix are also
-   * invalidated right away, before the final rule with the cluster's highest stamp arrives.
-   * Otherwise an EXPIRE in between could give an old value a version above the final rule, and that
-   * value would survive.
+   * Returns this member's clocks, as the first step of a flush or invalidation. The second step
+   * applies a rule that covers all versions up to the highest of these clocks. If `asked` is given,
+   * the keys with its prefix are already invalidated now. Otherwise an EXPIRE between the two steps
+   * could give an old value a newer version, and that value would survive.
    */
   #clockHere(asked: InvalidationRule | null): Clocks {
     const { ownership, hybrid } = this.#context
     const latest = this.#latest()
-    // Do not invalidate if the request arrives after its timeout. The client may already have its
-    // response, and values that it has written since would be hidden.
+    // Do not invalidate the keys if the request arrives after its timeout. The client may already
+    // have its response, and values that the client has written since would be hidden.
     if (asked !== null && hybrid.stampMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
     return { latest, stampMs: hybrid.settled ? hybrid.stampMs() : 0 }
   }
@@ -296,8 +305,9 @@ export class ClusterCommands implements Cluster {
     // connections, and for a failed member to be declared dead.
     const untilMs = clock.now() + forwardTimeoutMs
     const tell = (name: string, told: (untold: string | null) => void): void => {
-      // After a failed call, pause before the next step instead of failing at once. The receiver
-      // may be leaving the cluster, and its connection can close before gossip reports that.
+      // After a failed call, pause and then check again, instead of failing the PUBLISH at once.
+      // The receiver may be leaving the cluster, and its connection can close before gossip reports
+      // that it has left.
       const later = (next: () => void): void => {
         if (untilMs - clock.now() <= PUBLISH_RETRY_MS || !ownership.otherMembers().includes(name)) told(name)
         else clock.after(PUBLISH_RETRY_MS, next)
@@ -389,16 +399,17 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Returns a stamp at or above every stamp that was created or stored here. The clock alone is not
-   * enough: stored stamps of a member that is gone may be ahead of every clock.
+   * Returns a version timestamp that is at least as high as every timestamp that was created or
+   * stored on this member. The clock alone is not enough, because entries from a member that is
+   * gone may have timestamps ahead of every clock.
    */
   #latest(): Stamp {
     const clock = this.#context.hybrid.current()
     const { rules, highestStamp } = this.#context.store
     const latest = compareStamps(clock, highestStamp) > 0 ? clock : highestStamp
-    // If an invalidation rule is ahead of the clock, writes after that rule get the rule's
-    // millisecond with higher counters. Return the last stamp of that millisecond, so that these
-    // writes are covered too.
+    // If an invalidation rule is dated ahead of the clock, later writes get timestamps with the
+    // rule's millisecond and higher counters. Return the highest timestamp of that millisecond, so
+    // that it is not below any of these writes.
     return compareStamps(latest, rules.highest) > 0 ? latest : { ms: rules.highest.ms, counter: MAX_COUNTER }
   }
 
@@ -493,9 +504,10 @@ function laterClocks(one: Clocks, other: Clocks): Clocks {
 }
 
 /**
- * Returns the stamp for a flush or invalidation: above `latest`, and at least `FLUSH_MARGIN_MS`
- * ahead of the fastest clock. The margin is not added to `latest`, because `latest` may already
- * include the margin of an earlier flush.
+ * Returns the timestamp up to which a flush or invalidation removes entries. It is above the
+ * highest known version timestamp (`latest`), and at least `FLUSH_MARGIN_MS` ahead of the fastest
+ * clock. The margin is not added to `latest`, because `latest` may already include the margin of an
+ * earlier flush.
  */
 function withMargin({ latest, stampMs }: Clocks): Stamp {
   return { ms: Math.max(latest.ms + 1, stampMs + FLUSH_MARGIN_MS), counter: 0 }

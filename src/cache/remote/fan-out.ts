@@ -54,7 +54,8 @@ export class FanOut {
   }
 
   /**
-   * Registers `response` as the handler of this call, and returns the question to pass to `ask`.
+   * Registers the function `response` as this member's handler for a fan-out call. Returns the
+   * `Question` object with which `ask` sends that call to all primaries.
    */
   serve<Query, Response>(
     call: FanOutCall<Query, Response>,

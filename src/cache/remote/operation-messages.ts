@@ -30,8 +30,8 @@ const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
 const HAS_MAX_STALE = 128
 /**
- * A bit in the encoded flags, set if the message includes a size limit for the result. Without this
- * bit, the limit is `SMALL_RESULT_BYTES`.
+ * A bit in an operation's encoded flags. It is set if the message includes a size limit for the
+ * operation's result. Without this bit, the limit is `SMALL_RESULT_BYTES`.
  */
 const HAS_ROOM = 0x8000
 /**
@@ -64,11 +64,11 @@ export function encodeRequest(
 }
 
 export interface DecodedRequest {
-  /** The result of `HybridClock.sentMs` at the sender. */
+  /** When the request was sent, in ms since 1970, by the sender's clock (`HybridClock.sentMs`). */
   readonly sentMs: number
   /**
-   * For flow control: how many bytes of large results the primary had sent to the requesting
-   * member, as last reported to that member. See `ResponseWindow`.
+   * The flow-control acknowledgement of the request's sender: the total bytes of large results that
+   * the primary has sent to it, as far as the sender knows. See `ResponseWindow`.
    */
   readonly heardBytes: number
   readonly kind: CallKind
@@ -93,8 +93,8 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
 }
 
 /**
- * Whether the condition compares a version. If not, the version field of the message is unused, and
- * carries the operation's `origin` instead.
+ * Whether the condition compares a version. If not, the version field of the message is free, and
+ * carries the operation's `origin` (the ID of its client) instead.
  */
 function namesVersion(condition: Condition): boolean {
   return (
@@ -340,7 +340,7 @@ export const ResponseStatus = codes('ResponseStatus', {
   /**
    * Not executed: the receiver is not the primary of the slot, or a fan-out query was based on an
    * outdated routing table. In the response to an operation, this byte is followed by the slot's
-   * term as the receiver knows it.
+   * leadership term as the receiver knows it.
    */
   Refused: 2,
   /** Not executed: the code and message of an error follow. */
@@ -360,8 +360,8 @@ export const ResponseStatus = codes('ResponseStatus', {
 })
 
 /**
- * The layout of the slot's term as the refusing member knows it, or `null`. It follows
- * `ResponseStatus.Refused` in the response to an operation.
+ * The encoding of the leadership term that follows `ResponseStatus.Refused` in the response to an
+ * operation. It is the slot's term as the refusing member knows it, or `null`.
  */
 export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
 
@@ -382,8 +382,8 @@ export const TIMING_BYTES = 12
 const MAX_PHASE_US = 0xffffffff
 
 /**
- * Appends the duration of each phase at the primary to a response. Only requests that were
- * forwarded alone, not in a batch, get these durations.
+ * Appends to a response how long the request spent in each phase at the primary. Only requests that
+ * were forwarded alone, not in a batch, get these durations.
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate
  */

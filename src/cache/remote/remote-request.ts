@@ -73,8 +73,9 @@ export interface RemoteRequest extends Request {
   possiblyApplied: boolean
   /**
    * Encodes the request for forwarding. `patienceMs` is the time until its deadline, and `sentMs`
-   * is the time of sending. `heardBytes` is the flow-control count that the receiver last reported
-   * (see `ResponseWindow`). The result may be a view of `writer`, which must be empty.
+   * is the time of sending. `heardBytes` acknowledges the bytes of large results that the receiver
+   * has reported as sent (see `ResponseWindow`). The result may be a view of `writer`, which must
+   * be empty.
    */
   encode(patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter): Buffer
   /** Called if the response to the message that was sent at `sentMs` is lost. */
@@ -206,8 +207,8 @@ export function peerRequest(
 }
 
 /**
- * The error for a request whose call to the member `name` failed, or `null` if it may be sent
- * again.
+ * Returns the error for a request whose call to the member `name` has failed. Returns `null` if the
+ * request may be sent again.
  */
 export function errorAfterFailure(
   failure: string | null,

@@ -45,12 +45,13 @@ import { SendWindows } from './send-window.ts'
 interface Pending {
   readonly request: Request
   /**
-   * The same object as `request` if the request may be forwarded. `null` if it came from another
-   * member: such a request is executed here or refused, and never forwarded again.
+   * If the request may be forwarded, this field is the same object as `request`. The field is
+   * `null` if the request came from another member: such a request is executed here or refused, and
+   * never forwarded again.
    */
   readonly remote: RemoteRequest | null
   readonly deadlineMs: number
-  /** True once the request has been in the queue for a primary. */
+  /** True once the request has been queued because its slot had no reachable primary. */
   waited: boolean
   /** True once `LargeWrites` has freed memory in the store for this request. */
   hasRoom: boolean
@@ -64,8 +65,8 @@ interface Waiting {
   /** The earliest deadline of the requests in `list`, by `Clock.now`. */
   endMs: number
   /**
-   * Whether `list` includes requests that other members have forwarded. These are never forwarded
-   * again.
+   * Whether `list` includes requests that came from other members. Such requests can only be
+   * executed locally, because they are never forwarded again.
    */
   local: boolean
 }
@@ -83,7 +84,10 @@ export class RequestRouter {
   readonly #wakeSoon: () => void
   readonly #wakeLater: () => void
   #queuedBytes = 0
-  /** Caches which members are reachable during one pass of `retryQueued`. Otherwise `null`. */
+  /**
+   * Caches which members are reachable, by member name, during one pass of `retryQueued`. `null`
+   * outside such a pass.
+   */
   #reached: Map<string, boolean> | null = null
   #closed = false
 
@@ -214,7 +218,8 @@ export class RequestRouter {
 
   close(): void {
     this.#closed = true
-    // `#enqueue` fails every request once the router is closed.
+    // Fail all queued requests by passing them to `#enqueue`, which rejects every request once the
+    // router is closed.
     for (const pending of [...this.#queued].flatMap(([slot, waiting]) => this.#dequeue(slot, waiting)))
       this.#enqueue(pending)
   }
@@ -297,9 +302,9 @@ export class RequestRouter {
       if (left && request.writes) this.#replicaReads.written(request.slot)
       if (body !== null) this.#answered(pending, request, body, name, heardBytes)
       else this.#failed(pending, request, failure, name)
-      // Release the request's share of the send window last. If the response is malformed, the code
-      // above throws, and this callback is called again with the failure `lost`. An earlier release
-      // would then happen twice.
+      // Subtract the request from the bytes in flight (the send window) only after its response was
+      // handled. If the response is malformed, the code above throws, and this callback is called
+      // again with the failure `lost`. Subtracting earlier would then subtract twice.
       this.#windows.leave(name, request.bytes)
     })
     writer.recycle()
@@ -350,9 +355,10 @@ export class RequestRouter {
     } else if (response === ResponseStatus.WindowFull) {
       const sentBytes = reader.u48()
       this.responseWindow(name).heardBytes = sentBytes
-      // The primary refused because too many large results are outstanding. If it has sent none
-      // since its last report, they still wait for a replica or the disk, so retry after a pause.
-      // Otherwise retry as soon as there is response memory.
+      // The primary refused the request because too many large results for this member are
+      // outstanding. If the primary's count of sent bytes has not changed, those results still wait
+      // for a replica or the disk, so retry after a pause. Otherwise they have arrived, so retry as
+      // soon as there is response memory.
       if (sentBytes === heardBytes) this.#enqueue(pending)
       else this.runWithRoom(request, UNKNOWN_BYTES)
     } else {
@@ -409,7 +415,8 @@ export class RequestRouter {
   }
 
   /**
-   * Executes a request of another member, now or when this member has become primary. Otherwise the
+   * Executes a request that another member has forwarded. If this member may be about to become the
+   * slot's primary, the request waits for that. If this member is not the primary in time, the
    * request fails.
    */
   serve(request: Request, timeoutMs: number): void {

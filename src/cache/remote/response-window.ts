@@ -2,11 +2,13 @@
  * Response window: flow control for the large results of transactions and scripts that are in
  * flight to one member. It works like the window of TCP.
  *
- * A member forwards many such requests at once, because nearly all have small results. So the
- * primary counts the bytes of the large results, and each request carries the count that its sender
- * has last heard of. If that count is too far behind, the primary refuses the request and sends the
- * current count. The refusal arrives after those results, so the sender then knows whether it still
- * has response memory.
+ * A member forwards many transactions and scripts at once, because nearly all have small results.
+ * To limit the large results, the primary counts the bytes of those that it produces for that
+ * member. Each request acknowledges a byte count: the last one that the primary has reported.
+ *
+ * If too many bytes are unacknowledged, the primary refuses the request and reports its current
+ * count. The refusal arrives after the counted results. So when the member sends the request again,
+ * it has received these results and knows whether it still has response memory.
  */
 import { RESPONSE_WINDOW_BYTES } from '../options.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
@@ -17,19 +19,21 @@ import { SMALL_RESULT_BYTES } from '../response-room.ts'
  */
 export class ResponseWindow {
   /**
-   * Used when this member forwards requests: how many bytes of large results the other member had
-   * sent here, according to its last refusal. Requests carry this count as an acknowledgement.
+   * The total bytes of large results that the other member has sent to this member, as the other
+   * member reported when it last refused a request. Every request that this member forwards to it
+   * carries this count as an acknowledgement.
    */
   heardBytes = 0
   /**
-   * Used when this member is the primary: the total bytes of the large results that it has produced
-   * for the other member, and how many of these bytes it has sent.
+   * The total bytes of the large results that this member, as a primary, has produced for the other
+   * member, and how many of these bytes it has sent.
    */
   #producedBytes = 0
   #sentBytes = 0
 
   /**
-   * The total bytes of the large results sent to the other member. A refusal reports this count.
+   * The total bytes of the large results that were sent to the other member. This count is reported
+   * to that member whenever flow control refuses one of its requests.
    */
   get sentBytes(): number {
     return this.#sentBytes

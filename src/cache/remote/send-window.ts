@@ -1,10 +1,10 @@
 /**
  * Send window: backpressure for the large requests that are in flight to one member.
  *
- * A request that was sent has several copies: in the queue of its stream, in gRPC, and at the
- * primary, where it may wait. A request that waits for the window has only the copy that counts as
- * client memory. A long queue in a stream would also delay its keepalive pings until the connection
- * is closed.
+ * Once a request is sent, its bytes exist several times: in the send queue of its stream, in gRPC,
+ * and at the primary, where the request may wait. A request that is held back here exists only
+ * once, and counts toward the memory limit of clients. A long send queue would also delay the
+ * stream's keepalive pings, so that the connection would be closed.
  */
 import type { Clock } from '../../lib/clock.ts'
 import { MAKE_ROOM_BYTES } from '../../store/index.ts'
@@ -43,8 +43,8 @@ export class SendWindows {
   }
 
   /**
-   * Subtracts a finished request from the bytes in flight, which lets waiting requests be sent.
-   * This is deferred to avoid recursion, because a waiting request may fail and call `leave`
+   * Subtracts a finished request from the bytes in flight, which lets waiting requests be sent. The
+   * subtraction is deferred to avoid recursion, because a waiting request may fail and call `leave`
    * synchronously.
    */
   leave(name: string, bytes: number): void {

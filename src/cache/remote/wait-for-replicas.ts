@@ -1,14 +1,16 @@
 /**
  * The command WAIT: counts the replicas that have the writes of a connection.
  *
- * The primary of each slot says for how long each replica has received all writes: its span. A
- * replica counts if its span reaches back to the first write. So a temporary replica counts too,
- * for writes that are newer than the start of its span. Members compare durations, not times, and
- * the caller measures the age of the write when the response has arrived, so a delay can only lower
- * the number.
+ * The primary of each slot reports a span for each replica: for how many ms the replica has been
+ * receiving all writes. A replica counts if its span reaches back to the connection's first
+ * unconfirmed write. So a temporary replica counts too, if the writes are newer than the start of
+ * its span.
  *
- * A transfer keeps all writes, so the new primary is asked. After a failover they may be lost, and
- * the number is 0.
+ * Members compare durations, not clock times. The asking member measures the age of the write only
+ * when the primary's response has arrived, so a network delay can only lower the count.
+ *
+ * A slot transfer keeps all writes, so the new primary is asked. A failover may lose writes, so the
+ * count is then 0.
  */
 import type { Context } from '../context.ts'
 import { ASK_MS, QUEUE_RETRY_MS } from '../options.ts'
@@ -33,8 +35,8 @@ interface Question {
 }
 
 /**
- * A callback that gets one duration per replica: how many ms back that replica has all writes. It
- * gets `null` if the asked member is not the primary of all slots, or did not respond.
+ * A callback that gets one duration per replica: the replica has all writes of that many past ms.
+ * The callback gets `null` if the asked member is not the primary of all slots, or did not respond.
  */
 type SpansDone = (spansMs: readonly number[] | null) => void
 
@@ -47,8 +49,8 @@ export class WaitForReplicas {
     this.#context = context
     this.#calls = new MemberCalls(context.calls)
     this.#calls.handle(WAIT, ({ generation, ...question }, respond) => {
-      // Refuse if the caller expects another generation of this primary. The primary has then
-      // restarted without the caller's knowledge, and may have lost the writes.
+      // Refuse if the caller expects another generation (process start) of this primary. The
+      // primary has then restarted without the caller's knowledge, and may have lost the writes.
       if (question.slots.some((slot) => (ownership.term(slot)?.generation ?? 0) !== generation)) respond(null)
       else this.#spansHere({ ...question, timeoutMs: Math.min(question.timeoutMs, MAX_CONFIRM_MS) }, respond)
     })

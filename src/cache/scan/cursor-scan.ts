@@ -22,11 +22,11 @@ import type { FanOut, Question } from '../remote/fan-out.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
 import { isOf, keysOf, ScanBuffer } from './scan-buffer.ts'
 
-/** Which entries are on a page, and how many. */
+/** The settings that decide which entries go on a page of a scan, and how many. */
 interface Selection {
   /**
-   * The database to scan. `null` for an export: all databases, with values, and only consecutive
-   * slots of this member.
+   * The database to scan, or `null` for an export. An export page covers all databases, includes
+   * values, and has only consecutive slots of this member.
    */
   readonly database: number | null
   /**
@@ -118,8 +118,9 @@ export class CursorScan {
   }
 
   /**
-   * Builds this member's part of a page. Calls back synchronously, except within a large slot.
-   * `refused` means that this member must be asked again.
+   * Builds this member's part of a page of the scan. `done` is called synchronously, unless the
+   * cursor is within a slot that is too large for one page. `done` gets `refused` if this member
+   * must be asked again.
    */
   #page(cursor: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
     const { database, count, wholeSlotBytes } = selection
@@ -162,8 +163,8 @@ export class CursorScan {
   }
 
   /**
-   * Builds a page from a slot that is too large for one page, covering up to `parts` cursor
-   * positions. The keys come from the scan buffer, and their current entries from the store.
+   * Builds a page from a slot that is too large for one page. The page covers at most `parts`
+   * cursor positions. Its keys come from the scan buffer, and their current entries from the store.
    */
   #part(
     slot: number,
@@ -188,7 +189,10 @@ export class CursorScan {
     })
   }
 
-  /** Selects the live entries of a database from the position `from` on. */
+  /**
+   * Returns a function that visits the live entries of one database in the slot, from the cursor
+   * position `from` on.
+   */
   #candidates(
     slot: number,
     from: number,

@@ -1,6 +1,7 @@
 /**
- * Cursors: positions of a scan over slots. They are small numbers in ascending order, equal on
- * every member. A slot has 4,096 of them, and 12 bits of a key's hash select one.
+ * Cursors: the positions of a scan over slots. A cursor is a small number that means the same on
+ * every member, and a scan visits the cursors in ascending order. Each slot has 4,096 cursor
+ * positions, and 12 bits of a key's hash select the key's position.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 

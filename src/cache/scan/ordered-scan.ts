@@ -68,7 +68,8 @@ export class OrderedScan {
   }
 
   /**
-   * Builds this member's part in a later turn, because a scan that finds few keys can take long.
+   * Builds this member's part of a page. The work is deferred to a later event-loop turn, because a
+   * scan that finds few keys can take long.
    */
   #respond(query: ScanQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
     const { clock, hybrid, store } = this.#context
@@ -79,7 +80,7 @@ export class OrderedScan {
     })
   }
 
-  /** This member's part of a page. */
+  /** Returns this member's part of a page: the next matching entries in its primary slots. */
   #page({ prefix, suffix, after, values }: ScanQuery): PartialPage {
     const entries: Entry[] = []
     let bytes = 0

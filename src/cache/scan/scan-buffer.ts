@@ -1,16 +1,18 @@
 /**
- * Scan buffer: the next keys of a scan through a large slot, so that not every page has to examine
- * the whole slot.
+ * Scan buffer: holds the next keys of a scan through a large slot, so that not every page has to
+ * examine the whole slot.
  *
- * The store scans a slot in an order that differs on every member. To find the keys of some
- * positions, all entries must be examined. The buffer does that for many pages at once, a limited
- * number of entries in each turn. A scan of n keys examines n * (1 + n / `BUFFERED_KEYS`) entries
- * instead of n for each page. Two scans at distant positions of one slot slow each other down.
+ * The store keeps a slot's entries in an order that differs on every member. So finding the keys of
+ * a few cursor positions means examining all entries of the slot. One such pass fills the buffer
+ * with the keys of many pages, and is spread over several event-loop turns. A scan of n keys thus
+ * examines n * (1 + n / `BUFFERED_KEYS`) entries in total, instead of n for each page. Two scans at
+ * distant positions of one slot slow each other down.
  *
- * The buffer of a slot must not be older than the scan that uses it, or keys could be missing. That
- * holds for a scan in the middle of the slot, because its last page came from this buffer or an
- * older one. A scan at the beginning gets a new buffer. The buffers are dropped when the set of
- * slots of this member changes, because the last page may have come from another member.
+ * A buffer must not be older than the scan that uses it, or it could lack keys that the scan must
+ * return. So a scan that enters a slot gets a new buffer. A scan in the middle of a slot may use
+ * the existing buffer, because its previous page came from that buffer or an older one. All buffers
+ * are dropped when this member's set of primary slots changes, because the previous page may then
+ * have come from another member.
  */
 
 import { coalesced } from '../../lib/clock.ts'
@@ -34,7 +36,10 @@ const MAX_WAITING = 64
 export const SCANNED_PER_TURN = 2000
 const MAX_TURNS = 1000
 
-/** The keys from the requested position up to `end`, in order. Must not be modified. */
+/**
+ * The buffered keys from the requested cursor position to the position `end`, in cursor order. The
+ * keys must not be modified.
+ */
 export interface BufferedKeys {
   readonly keys: readonly Buffer[]
   readonly end: number
@@ -77,10 +82,10 @@ export class ScanBuffer {
   }
 
   /**
-   * Passes to `done` the keys at up to `parts` cursor positions, starting at `from`. Expired keys
-   * are included. `done` is called synchronously if the keys are buffered, and otherwise after the
-   * slot has been read. `done` gets `null` if this member's primary slots have changed, or if too
-   * many pages are waiting.
+   * Passes buffered keys to `done`: those of at most `parts` cursor positions, starting at `from`.
+   * Expired keys are included. `done` is called synchronously if the keys are already buffered, and
+   * otherwise after the slot has been read. `done` gets `null` if this member's primary slots have
+   * changed, or if too many pages are waiting.
    */
   take(from: number, parts: number, database: number | null, done: TakenDone): void {
     this.#forgetOld()
@@ -214,7 +219,9 @@ class BufferedRange {
     while ((this.#bytes > BUFFERED_BYTES || this.#count > 2 * BUFFERED_KEYS) && this.to > this.from + 1) this.#halve()
   }
 
-  /** The keys from one position up to another one, in order. */
+  /**
+   * Returns the keys from the cursor position `from` to the position before `to`, in cursor order.
+   */
   keys(from: number, to: number): Buffer[] {
     const names = this.#keys.slice(from - this.from, to - this.from).flat()
     return names.map((name) => Buffer.from(name, 'latin1'))

@@ -29,7 +29,10 @@ export interface ClusterInfo {
   /** Whether this member is the slot's primary, or has an in-sync replica of the slot. */
   isInSync(slot: number): boolean
 
-  /** Whether this member has transferred the slot, and the new owner has not confirmed that yet. */
+  /**
+   * Whether this member has transferred the slot to a new primary, and that primary has not
+   * confirmed the transfer yet.
+   */
   isMigrating(slot: number): boolean
 
   replicas(): readonly ReplicaStats[]

@@ -6,7 +6,10 @@ import { formatAddress } from '../../lib/address.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, MemberStats } from './topology.ts'
 
-/** Builds the report. `figures` has the statistics of each member that answered, by name. */
+/**
+ * Builds the cluster report. The map `figures` holds the statistics of each member that answered,
+ * by member name.
+ */
 export function clusterReport(
   snapshot: ClusterSnapshot,
   figures: ReadonlyMap<string, MemberStats>,

@@ -1,6 +1,6 @@
 /**
- * The topology of a cluster. Builds snapshots from routes and members on request, and asks other
- * members for their statistics.
+ * The topology of a cluster. This class builds snapshots of the routes and members when they are
+ * requested, and asks other members for their statistics.
  */
 
 import { formatAddress } from '../../lib/address.ts'
@@ -86,8 +86,8 @@ export class ClusterTopology implements Topology {
 
   ownerFor(slot: number): 'here' | string | null {
     if (this.#context.ownership.executes(slot)) return 'here'
-    // Do not redirect clients during a slot transfer. Until the new owner has accepted the slot, it
-    // would redirect them back here.
+    // Do not redirect clients during a slot transfer. Until the new primary has accepted the slot,
+    // it would redirect them back here.
     if (this.#clusterInfo.isMigrating(slot)) return null
     const route = this.#context.ownership.route(slot)
     if (route === null || route === 'here') return route
@@ -136,8 +136,8 @@ export class ClusterTopology implements Topology {
   }
 
   forceFailover(): number {
-    // Errors of these calls are ignored. If one member misses the call, a member that did get it
-    // takes over those slots a little later.
+    // Tell the other live members to force the failover too, and ignore errors. If one member
+    // misses the call, a member that did get it takes over the waiting slots a little later.
     for (const { name } of this.#clusterInfo.members().filter(isLive))
       if (name !== this.self) this.#calls.call(name, FORCE_FAILOVER, undefined, DECOMMISSION_MS, () => {})
     return this.#clusterInfo.forceFailover()
@@ -172,8 +172,9 @@ export class ClusterTopology implements Topology {
 
   #ranges(): SlotRange[] {
     const copiesOf = this.#clusterInfo.copies()
-    // A member that is alone holds its slots in terms that no majority has confirmed. That is
-    // normal for a single member, so such terms are reported only if there are other members.
+    // A member that is alone is primary in leadership terms that no majority has confirmed. That is
+    // normal for a single member, so a term is reported as a minority term only if there are other
+    // members.
     const hasOthers = this.#clusterInfo.members().length > 1
     const ranges: SlotRange[] = []
     let from = 0

@@ -2,9 +2,10 @@
  * Topology: the members and the slots that they serve, as this member sees them. Protocol servers
  * use it for reports and redirects.
  *
- * A snapshot has members, owners and copies, and a version. Results that were rendered from it can
- * be cached until the version changes. Statistics change constantly and are requested from all
- * members.
+ * A snapshot of the topology lists the members, and the primary and replicas of each slot. It has a
+ * version, so replies that were rendered from it can be cached until the version changes.
+ * Statistics are not part of a snapshot, because they change constantly. They are requested from
+ * all members.
  */
 
 import type { ProtocolPorts } from '../../model/client-ports.ts'
@@ -35,17 +36,17 @@ export interface ClusterMember {
   readonly tableVersion: number
 }
 
-/** A copy of a slot in addition to the primary's. */
+/** One replica of a slot. */
 export interface CopyInfo {
   readonly name: string
   /**
-   * Whether the copy is in sync. Only the slot's primary knows this exactly. Other members report
-   * the last published state, which is about 200 ms old.
+   * Whether the replica is in sync. Only the slot's primary knows this exactly. Other members
+   * report the last published state, which is about 200 ms old.
    */
   readonly complete: boolean
 }
 
-/** Consecutive slots with the same owner and the same copies. */
+/** Consecutive slots with the same primary and the same replicas. */
 export interface SlotRange {
   readonly from: number
   /** The last slot of the range, inclusive. */
@@ -53,7 +54,7 @@ export interface SlotRange {
   /** The name of the primary of these slots. `null` if none is known. */
   readonly owner: string | null
   /**
-   * True if the owner took over the slots without a majority: it could see at most half of the
+   * True if the primary took over these slots without a majority: it could see at most half of the
    * members.
    */
   readonly minorityTerm: boolean
@@ -74,7 +75,10 @@ export interface ClusterSnapshot {
 /** The replication from this member to one replica. */
 export interface ReplicaStats {
   readonly name: string
-  /** The time since the replica's last acknowledgement if writes are unacknowledged, else 0. */
+  /**
+   * The time since the replica's last acknowledgement, in ms. 0 if the replica has acknowledged all
+   * writes.
+   */
   readonly lagMs: number
   readonly backlogBytes: number
   /** The number of slots that are not in sync at this replica yet. */
@@ -92,9 +96,9 @@ export interface MemberStats {
   readonly bytes: number
   readonly maxBytes: number
   /**
-   * The sum of the digests of the member's primary slots, as 16 hexadecimal digits. The same slots
-   * with the same entries always give the same sum. The sum is zero while the entries of an
-   * invalidated prefix are being removed.
+   * A checksum of the entries in the member's primary slots: the sum of the slots' digests, as 16
+   * hexadecimal digits. The same slots with the same entries always give the same sum. The sum is
+   * zero while the entries of an invalidated prefix are being removed.
    */
   readonly digest: string
   readonly followers: readonly ReplicaStats[]
@@ -117,7 +121,10 @@ export interface MemberReport {
    * the members.
    */
   readonly weakSlots: number
-  /** The first and last slot of each range that the member is primary of. Only set on request. */
+  /**
+   * The first and last slot of each range that the member is primary of. Present only if the report
+   * was requested with ranges.
+   */
   readonly ranges?: readonly (readonly [from: number, to: number])[]
   /** The member's statistics. `null` if it did not answer within a second. */
   readonly figures: MemberStats | null
@@ -136,24 +143,28 @@ export interface ClusterReport {
 }
 
 export type JoinResult =
-  /** The address is that of a known member. */
+  /** The address to join already belongs to a known member. */
   | 'met'
-  /** The address was added to the seeds, and is contacted from now on. */
+  /** The address was added to the gossip seeds, and is contacted from now on. */
   | 'asked'
   /** The address is not of the form `host:port`. */
   | 'malformed'
-  /** The address is on another machine, and its port is not this member's gossip port. */
+  /**
+   * The address was refused, because it is on another machine and its port differs from this
+   * member's gossip port.
+   */
   | 'refused'
 
 export interface Topology {
-  /** Changes whenever the snapshot may change. Never decreases. */
+  /** The version of the topology. It increases whenever the snapshot may have changed. */
   readonly version: number
   /** The name of this member. */
   readonly self: string
 
   /**
-   * Returns the same object for the same version. While routes change constantly, the snapshot may
-   * be 100 ms old, because building it takes about 10 ms.
+   * Returns a snapshot of the members and their slots. The same object is returned until the
+   * topology's version changes. While routes change constantly, the snapshot may be up to 100 ms
+   * old, because building it takes about 10 ms.
    */
   snapshot(): ClusterSnapshot
 
@@ -161,15 +172,16 @@ export interface Topology {
   member(name: string): ClusterMember | undefined
 
   /**
-   * Where a client should send requests for the slot: `here`, or the name of a live member. `null`
-   * if the owner is unknown or about to change. In that case, this member queues requests for the
-   * slot.
+   * Returns where a client should send requests for the slot: `here`, or the name of a live member.
+   * Returns `null` if the slot's primary is unknown or about to change. In that case, this member
+   * queues requests for the slot.
    */
   ownerFor(slot: number): 'here' | string | null
 
   /**
-   * The member to which this member is transferring the slot, until that member has confirmed the
-   * transfer. Otherwise `null`.
+   * Returns the name of the member to which this member is transferring the slot. Returns `null` if
+   * there is no such transfer, if the receiver has already confirmed it, or if the receiver is not
+   * alive.
    */
   migrationTarget(slot: number): string | null
 
@@ -200,16 +212,18 @@ export interface Topology {
   join(address: string): JoinResult
 
   /**
-   * Makes a member leave the cluster permanently. `member` is its name, or its address with any of
-   * its ports. That member transfers its slots, gets no new ones, and answers requests until it is
-   * stopped. `done` gets its name, or `null` if the address matched no member and was only removed
-   * from the seeds. Errors: `MEMBER_NOT_FOUND`, `TRY_AGAIN`.
+   * Makes a member leave the cluster permanently. The argument `member` is its member name, or its
+   * address with any of its ports. That member transfers its slots, gets no new ones, and answers
+   * requests until it is stopped. `done` gets the member name. It gets `null` if the address
+   * matched no member and was only removed from the gossip seeds. Errors: `MEMBER_NOT_FOUND`,
+   * `TRY_AGAIN`.
    */
   decommission(member: string, done: Done<string | null>): void
 
   /**
-   * Forces a failover of the slots that have no primary because they wait for an absent member. The
-   * entries that only the absent member has are lost. Returns the number of such slots.
+   * Forces a failover of the slots that have no primary because their failover is waiting for an
+   * absent member. Entries that only the absent member has are lost. Returns the number of such
+   * slots.
    */
   forceFailover(): number
 }
