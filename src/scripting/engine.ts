@@ -45,8 +45,8 @@ export interface ScriptEngineOptions {
 }
 
 /**
- * Scripts that are given the same `TimeBudget` share one time limit. The time counts from the start
- * of the first of these scripts.
+ * Scripts that are given the same `TimeBudget` share one time limit. The time counts from the
+ * moment at which the first of these scripts starts.
  */
 export interface TimeBudget {
   startedMs: number | null
@@ -58,23 +58,30 @@ export class ScriptEngine {
   readonly #options: ScriptEngineOptions
   readonly #version: number
   readonly #maxBytes: number
-  /** The instances that can be reused, the most recently used one last. */
+  /** The idle Lua instances that can be reused. The most recently used instance is last. */
   readonly #idle: LuaInstance[] = []
   #idleBytes = 0
-  /** The user of each time-sliced script that is in progress (see `start`). */
+  /**
+   * For each time-sliced script that is in progress (see `start`), the name of the user who runs
+   * it.
+   */
   readonly #started: string[] = []
   /**
    * The combined memory growth, in bytes, of the Lua instances of all running time-sliced scripts.
    */
   #sharedBytes = 0
-  /** The memory of the instances that were dropped since the last garbage collection. */
+  /**
+   * The total memory, in bytes, of the Lua instances that were discarded since the last forced
+   * garbage collection.
+   */
   #droppedBytes = 0
   /** Time-sliced scripts that wait to begin, because too many are in progress. */
   readonly #queue: { readonly user: string; readonly begin: () => void }[] = []
   /** The compiled WebAssembly module. `null` until the first script needs it. */
   #module: WebAssembly.Module | null = null
   /**
-   * The command callback, user and start time of the current synchronous script (`run`, `check`).
+   * These three fields describe the script that is running synchronously, in `run` or `check`: the
+   * callback that executes its commands, its user, and its start time.
    */
   #call: ScriptHost['call'] = () => NO_BYTES
   #user = ''
@@ -109,7 +116,10 @@ export class ScriptEngine {
     return Math.floor(this.#maxBytes / MEMORY_PER_REPLY_BYTE)
   }
 
-  /** The memory of the idle instances, plus the growth of the time-sliced scripts in progress. */
+  /**
+   * The memory of the script engine in bytes: the idle Lua instances, plus the amount by which the
+   * instances of running time-sliced scripts have grown.
+   */
   get memoryBytes(): number {
     return this.#idleBytes + this.#sharedBytes
   }
@@ -203,7 +213,8 @@ export class ScriptEngine {
       const [next] = at < 0 ? [] : this.#queue.splice(at, 1)
       if (next === undefined) return
       this.#started.push(next.user)
-      // Begin in a later turn. Otherwise a long queue of short scripts would block the event loop.
+      // Start the waiting script in a later event-loop turn. Otherwise a long queue of short
+      // scripts would block the event loop.
       this.#options.clock.soon(next.begin)
     }
   }
@@ -280,8 +291,8 @@ export class ScriptEngine {
     this.#droppedBytes += instance?.memoryBytes ?? 0
     if (this.#droppedBytes < COLLECTED_BYTES) return
     this.#droppedBytes = 0
-    // Collect later: the caller still refers to the instance, so a collection now would not free
-    // it.
+    // Run the garbage collection later. The caller still refers to the discarded Lua instance, so a
+    // collection now would not free it.
     garbage.releaseLater(() => garbage.collect())
   }
 }

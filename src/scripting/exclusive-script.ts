@@ -32,9 +32,9 @@ export class ExclusiveScript {
   #deadlineMs: number
   #sliceEndMs: number
   /**
-   * The number of keys in the database at the last check. It is read again after each pause, so
-   * that keys that expired during the pause do not count as removed by the script and earn it extra
-   * time.
+   * The number of keys in the database when they were last counted. They are counted again after
+   * each pause. Otherwise keys that expired during the pause would count as removed by the script,
+   * and would earn it extra time.
    */
   #keys: number
   /** The net number of keys that the script has removed since its deadline was last extended. */

@@ -18,7 +18,10 @@ export class ScriptStopped extends Error {}
 
 export const TOO_LONG = 'The script ran for too long and was stopped. Its earlier writes were kept.'
 
-/** What a script can reach outside of Lua. Each method may throw `ScriptStopped`. */
+/**
+ * The interface through which a script reaches the server from within Lua. Each method may throw
+ * `ScriptStopped`.
+ */
 export interface ScriptHost {
   /**
    * Executes a command of the script, and returns its reply in the RESP version `protocol`. The
@@ -33,7 +36,10 @@ export interface ScriptHost {
    */
   isDue(): boolean
   pause(): Promise<void>
-  /** Called when the instance's memory has grown by `bytes`, before the script uses that memory. */
+  /**
+   * Called when the memory of the script's Lua instance has grown by `bytes`, before the script
+   * uses that memory.
+   */
   grown(bytes: number): void
   /** Implements `redis.log`. The level is from 0 (debug) to 3 (warning). */
   log(level: number, message: string): void
@@ -97,16 +103,23 @@ export class LuaInstance {
   #compiledBytes = 0
   /** A view of the module's memory. It is replaced whenever the memory grows. */
   #heap: Buffer
-  /** The host of the current script. `null` until the first script is compiled. */
+  /**
+   * The callbacks through which the current script reaches the server. `null` until the first
+   * script is compiled.
+   */
   #host: ScriptHost | null = null
   /**
-   * True while the script can be suspended. That requires that it was run with `start`, and that no
-   * JavaScript frame is on the stack between `start` and the running WebAssembly code.
+   * True while the script can be suspended. Two conditions must hold for that: the script was run
+   * with `start`, and no JavaScript frame is on the stack between `start` and the running
+   * WebAssembly code.
    */
   #canPause = false
   #pending: Promise<Buffer> | null = null
 
-  /** `redisVersion` packs major, minor and patch into one byte each. `seed` has 32 bits. */
+  /**
+   * The argument `redisVersion` holds the major, minor and patch number in one byte each. `seed` is
+   * a 32-bit seed for `math.random`.
+   */
   constructor(module: WebAssembly.Module, user: string, redisVersion: number, seed: number, maxBytes: number) {
     this.user = user
     this.#memory = new WebAssembly.Memory({
@@ -131,8 +144,9 @@ export class LuaInstance {
         wait: new WebAssembly.Suspending(() => this.#wait()),
         check: () => this.#host?.isDue() === true && this.#canPause,
         pause: new WebAssembly.Suspending(() => (this.#host as ScriptHost).pause()),
-        // `sha1` and `log` call `isDue` to enforce the script's time limit. The regular checks are
-        // triggered by counting WebAssembly steps, so they miss time that is spent in JavaScript.
+        // The imports `sha1` and `log` call `isDue`, which throws if the script has exceeded its
+        // time limit. The module's own periodic calls of `isDue` are not enough: they are triggered
+        // by counting WebAssembly steps, so they miss time that is spent in JavaScript.
         sha1: (at: number, length: number, digest: number) => {
           this.#host?.isDue()
           this.#heap.write(hash('sha1', this.#heap.subarray(at, at + length), 'hex'), digest, 'latin1')
@@ -194,7 +208,10 @@ export class LuaInstance {
     return this.#output(this.#exports.run(this.#pass(input), keys.length, args.length, protocol))
   }
 
-  /** Runs a compiled script that can be suspended, so its host may reply asynchronously. */
+  /**
+   * Runs a compiled script in a way that allows it to be suspended. So `host.call` may return a
+   * promise.
+   */
   async start(input: ScriptInput, host: ScriptHost): Promise<Buffer> {
     this.#host = host
     const { keys, args, protocol } = input

@@ -7,8 +7,9 @@
  */
 export const MAX_BLOCKING_MS = 500
 /**
- * A script without keys runs in time slices. The slices may add up to this time, plus `MS_PER_KEY`
- * for each key of its database, so that it can visit all keys. Waits for commands do not count.
+ * Limits the execution time of a script without keys, which runs in time slices. The limit is
+ * `MAX_SLICED_MS` plus `MS_PER_KEY` for each key in the script's database, so that the script can
+ * visit all keys. Time spent waiting for commands does not count.
  */
 export const MAX_SLICED_MS = 1500
 export const MS_PER_KEY = 0.25
@@ -46,8 +47,8 @@ export const MEMORY_PER_REPLY_BYTE = 4
 /** The initial memory of a Lua instance. Must equal `INITIAL_MEMORY` in `lua/build.sh`. */
 export const INITIAL_BYTES = 2 * 1024 * 1024
 /**
- * Limit for concurrent scripts without keys, each of which needs a Lua instance. Further ones wait,
- * unless their user has no such script in progress.
+ * Limit for the number of scripts without keys that run concurrently, because each needs its own
+ * Lua instance. A further script waits, unless its user has no such script running yet.
  */
 export const MAX_STARTED_SCRIPTS = 32
 
@@ -58,8 +59,8 @@ export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
  */
 export const MAX_IDLE_BYTES = 32 * 1024 * 1024
 /**
- * A full garbage collection is forced whenever discarded Lua instances add up to this size. Only a
- * full collection frees them, and V8 would rarely start one, because it hardly counts WebAssembly
- * memory. Lower: more GC pauses.
+ * A full garbage collection is forced whenever the memory of discarded Lua instances reaches this
+ * size. Only a full collection frees them, and V8 would rarely start one, because it hardly counts
+ * WebAssembly memory. Lower: more GC pauses.
  */
 export const COLLECTED_BYTES = 32 * 1024 * 1024

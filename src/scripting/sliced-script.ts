@@ -2,9 +2,9 @@
  * SlicedScript: schedules a script that is not atomic. The script runs in time slices, between
  * which other clients are served, and it waits for commands that reply later.
  *
- * The script is stopped when its slices have used up its time, when it has taken too long in total,
- * or when its client has left. A client may half-close its connection right after its request, so
- * the script of a client that has left may still run for `MAX_BLOCKING_MS`.
+ * The script is stopped when its slices have used up its execution time limit, when it has taken
+ * too long in total, or when its client has left. A client may half-close its connection right
+ * after its request, so the script of a client that has left may still run for `MAX_BLOCKING_MS`.
  */
 import type { Clock, Timer } from '../lib/clock.ts'
 import { TIME_SLICE_MS } from '../lib/time-slice.ts'
@@ -32,9 +32,9 @@ export class SlicedScript {
   readonly #client: ScriptClient
   /** When the client sent the script. */
   readonly #sentMs: number
-  /** When the present slice began. */
+  /** When the script's current time slice began, by `Clock.now`. */
   #sliceMs: number
-  /** The execution time that the script had left when the present slice began. */
+  /** The execution time that the script had left when its current time slice began. */
   #leftMs = MAX_SLICED_MS
   #hasCountedKeys = false
   /**
