@@ -2,14 +2,14 @@
  * AccessControl: holds the users that are configured on this member, and authenticates clients.
  *
  * Without configuration there is one user, `default`, who may do everything. Clients that connect
- * from another machine are refused in protected mode. Without protected mode, they cannot
- * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. CONFIG SET of
- * the parameters that applications need is still allowed. With configured users, exactly their
- * rules apply.
+ * from another machine are refused in protected mode. Without protected mode, they are served, but
+ * may not use administrative commands: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing
+ * members. CONFIG SET of the parameters that applications need is still allowed. With configured
+ * users, exactly their rules apply.
  *
- * A protocol server asks for the user once for each connection and again when `version` has
- * changed. The server then ends the requests in progress whose user has lost a permission
- * (`User.covers`). The server also records logins and refusals in `log`.
+ * A protocol server looks up a connection's user once, and again whenever the users have been
+ * reloaded (see `version`). The server then ends the requests in progress whose user has lost a
+ * permission (`User.covers`). The server also records logins and refusals in `log`.
  */
 import { isLoopback } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -28,7 +28,7 @@ const PROTECTED =
   '--acl-file), or let everybody in with --protected-mode=off'
 
 const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
-/** ACL rules that allow the administrative commands which only read. */
+/** ACL rules that allow the read-only administrative commands. */
 const READING =
   '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
 
@@ -39,8 +39,9 @@ const READING =
 const CONFIG_SET = 'config|set'
 
 /**
- * The period after which each user's quota of prefix invalidations is reset. Equals `MIN_RULE_MS`,
- * the minimum time for which the cluster remembers an invalidated prefix.
+ * Each user may invalidate only a limited number of key prefixes per period of this length. The
+ * period equals `MIN_RULE_MS`, the minimum time for which the cluster remembers an invalidated
+ * prefix.
  */
 const PREFIX_PERIOD_MS = 10_000
 
@@ -58,7 +59,10 @@ export class AccessControl {
   readonly log: AuditLog
   /** Counts the prefixes that each user has invalidated, over all protocols, to enforce a quota. */
   readonly prefixShares: UserShares
-  /** The user `default` with all rights, who exists until `replace` sets configured users. */
+  /**
+   * The user `default` with all rights. This user exists only until `replace` installs the
+   * configured users.
+   */
   readonly #everybody: User
   /**
    * The user for clients on other machines while no users are configured. This user may not run
@@ -159,7 +163,8 @@ export class AccessControl {
     const hash = Buffer.from(sha256(password), 'hex')
     const user = this.user(name)
     if (!(user ?? this.#nobody).hasPassword(hash) || user === null) return null
-    // Without configured users, any password matches, so the client gets only anonymous rights.
+    // If no users are configured, any password matches. So the login grants only the rights of a
+    // client that has not logged in.
     return this.#configured ? user : this.anonymous(local)
   }
 

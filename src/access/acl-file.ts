@@ -73,15 +73,18 @@ function withSelectorsJoined(words: readonly string[]): string[] {
 }
 
 /**
- * The length of user names is limited, because a script that is forwarded to another member carries
- * the name of its user.
+ * The limit for the length of a user name. It exists because the name is sent along with each
+ * script that is forwarded to another member.
  */
 const MAX_NAME_BYTES = 255
 const SHA256 = /^[0-9a-f]{64}$/
 const IGNORED: ReadonlySet<string> = new Set(['sanitize-payload', 'skip-sanitize-payload', 'clearselectors', 'alldbs'])
 const ALL_KEYS: KeyRule = { pattern: '*', access: READS | WRITES }
 
-/** A user under construction, to which the parser applies one rule after the other. */
+/**
+ * A user that is still being built from a line of the ACL file. The parser applies the line's rules
+ * to it one by one.
+ */
 class Draft {
   /**
    * The rules that are valid in Redis but have no effect in Jackdaw. They are reported in a
@@ -185,7 +188,8 @@ class Draft {
         this.unsupported.add('selectors')
         return null
     }
-    // The message omits the rule, which may be part of a password that contains a space.
+    // The error message does not quote the unknown rule, because that text may be the second half
+    // of a password that contains a space.
     return 'there is no such rule'
   }
 

@@ -3,7 +3,8 @@
  *
  * Log lines have the field `audit: true`. They contain neither keys nor anything that may be a
  * password. `ACL LOG` also shows the refused key and the name of a failed login. Equal refusals
- * within a minute are one entry and one line, and so are logins of one user from one host.
+ * within a minute produce only one entry and one log line. Repeated logins of one user from one
+ * host are logged once a minute too.
  *
  * Failed logins are rate-limited: after 10 failures from one address, further ones get one response
  * a second. Successful logins never wait, because all clients behind a proxy have one address.
@@ -13,10 +14,10 @@ import type { Logger } from '../lib/logger.ts'
 
 export type ProtocolName = 'http' | 'resp' | 'text' | 'grpc'
 
-/** A client, as the log shows it. */
+/** The fields that identify a client in the audit log. */
 export interface LoggedClient {
   readonly protocol: ProtocolName
-  /** `host:port`. */
+  /** The client's address, as `host:port`. */
   readonly address: string
 }
 
@@ -32,7 +33,7 @@ export interface Refusal {
   readonly object: string
   readonly user: string
   readonly client: LoggedClient
-  /** When the first of these refusals occurred, in ms since 1970. */
+  /** An entry merges equal refusals. This is when the first of them occurred, in ms since 1970. */
   readonly createdAtMs: number
   updatedAtMs: number
   count: number
@@ -43,8 +44,8 @@ export interface AccessCounters {
   readonly failed: number
   readonly denied: number
   /**
-   * The number of requests from clients that have not logged in. Not counted for the Redis
-   * protocol, where `CLIENT LIST` shows the user of each connection.
+   * The number of requests from clients that have not logged in. Requests of the Redis protocol are
+   * not counted, because `CLIENT LIST` already shows the user of each such connection.
    */
   readonly anonymous: number
 }
@@ -136,7 +137,7 @@ export class AuditLog {
       this.#logger.warn({ audit: true, ...shown(client), user, reason, ...command }, 'permission denied')
   }
 
-  /** Call this for each administrative command, and for a flush. */
+  /** Writes an audit log line. Call this for each administrative command, and for each flush. */
   administered(client: LoggedClient, user: string, command: string): void {
     this.#logger.info({ audit: true, ...shown(client), user, command }, 'administration')
   }

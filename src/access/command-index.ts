@@ -1,8 +1,9 @@
 /**
- * CommandIndex: the commands that ACL rules can name, and sets of them as bits.
+ * CommandIndex: lists the commands that ACL rules can name, and represents sets of these commands
+ * as bitmaps.
  *
- * The table of Redis commands provides the rows. A request of another protocol needs the right to
- * the Redis command that does the same.
+ * The list comes from the table of Redis commands. A request of another protocol needs the
+ * permission for the equivalent Redis command.
  */
 
 /** The categories of Redis 7.0, in the order of `ACL CAT`. */
@@ -36,13 +37,15 @@ export interface CommandPermission {
   /** The name of the command in lower case, such as `get` or `config|set`. */
   readonly name: string
   readonly categories: readonly Category[]
-  /** Every client may run the command, also without a login: AUTH, HELLO, QUIT, RESET. */
+  /** True if every client may run the command, even without a login: AUTH, HELLO, QUIT, RESET. */
   readonly free: boolean
   /** For an alias: the command whose permission applies. An alias has no permission of its own. */
   readonly aliasOf?: string | undefined
 }
 
-/** Permissions for adding and removing members, which are HTTP requests but no Redis commands. */
+/**
+ * Permissions for adding and removing members. These actions are HTTP requests, not Redis commands.
+ */
 const MEMBER_ADMINISTRATION: readonly CommandPermission[] = ['cluster|join', 'cluster|retire'].map((name) => ({
   name,
   categories: ['admin', 'dangerous', 'slow'],
@@ -77,7 +80,9 @@ export class CommandIndex {
     return this.#numbers.get(name) ?? -1
   }
 
-  /** The command and its subcommands. `null` if there is no such command. */
+  /**
+   * Returns the set of the named command and its subcommands. `null` if there is no such command.
+   */
   named(name: string): CommandSet | null {
     const original = this.#commands[this.numberOf(name)]
     return original === undefined ? null : this.#setOf((command) => isPartOf(command.name, original.name))

@@ -1,7 +1,8 @@
 /**
- * Unsupported commands: the commands and categories of Redis 8 and Valkey 9 that Jackdaw does not
- * have. ACL files of these servers may contain them. All other unknown names are typing errors,
- * which must not pass: `+@all -flushal` would allow FLUSHALL.
+ * Unsupported commands: the commands and ACL categories that Redis 8 and Valkey 9 have, but Jackdaw
+ * does not. ACL files that were written for those servers may contain them, so they are accepted.
+ * Any other unknown name is a typing error and must be rejected: ignoring it in `+@all -flushal`
+ * would allow FLUSHALL.
  */
 
 function words(text: string): string[] {
@@ -12,7 +13,7 @@ function subcommands(container: string, names: string): string[] {
   return [container, ...words(names).map((name) => `${container}|${name}`)]
 }
 
-/** The commands of the features that are left out on purpose. */
+/** The commands of the Redis features that Jackdaw leaves out on purpose, by feature. */
 const FEATURES: Readonly<Record<string, readonly string[]>> = {
   'geo commands': words(`
     geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore

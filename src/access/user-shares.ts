@@ -1,6 +1,6 @@
 /**
- * User shares: a quota for each user and period, so that one user cannot use up a shared resource.
- * The quota counts only the requests to this member.
+ * User shares: a quota per user and time period, so that one user cannot use up a shared resource.
+ * Each member counts only the requests that it receives itself.
  */
 import type { Clock } from '../lib/clock.ts'
 
@@ -17,8 +17,9 @@ export class UserShares {
   }
 
   /**
-   * Counts one item against the user's quota. Returns false if the user already has `limit` other
-   * items. Items with the same name count once.
+   * Counts one item, such as an invalidated prefix, against the user's quota. Returns false if the
+   * user has already used `limit` other items in this period. Items with the same `name` count
+   * once.
    */
   take(user: string, limit: number, name?: string): boolean {
     const nowMs = this.#clock.now()

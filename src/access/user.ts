@@ -110,12 +110,12 @@ export class User {
   }
 
   /**
-   * Whether this user has every permission of `earlier`. The check is conservative: it can return
-   * false for equivalent complex patterns. Passwords are ignored.
+   * Whether this user has every permission that the user `earlier` has. The check is conservative:
+   * it can return false for complex patterns that are equivalent. Passwords are ignored.
    *
-   * When the users are reloaded, a request in progress continues only if the new version of its
-   * user covers the version that began the request. So a request never has to check its permissions
-   * again.
+   * When the users are reloaded, this method compares the new and the old version of a user. If a
+   * permission was lost, the user's requests in progress are ended. So a request never has to check
+   * its permissions again.
    */
   covers(earlier: User): boolean {
     const { commands } = this.rules
