@@ -17,7 +17,10 @@ interface Series {
   sum: number
 }
 
-/** Limit for the label combinations of a histogram, so that an unbounded label fails in tests. */
+/**
+ * Limit for the number of label combinations of a histogram. It makes tests fail if a label has an
+ * unbounded number of values.
+ */
 const MAX_SERIES = 1000
 
 export class Histogram {
@@ -52,7 +55,8 @@ export class Histogram {
   }
 
   /**
-   * Adds the counts by bucket to `into`, without the series whose first label value is in `except`.
+   * Adds this histogram's count of each bucket to the array `into`. Series whose first label has a
+   * value in `except` are skipped.
    */
   addCounts(into: number[], except: ReadonlySet<string>): void {
     const [label = ''] = this.#labels

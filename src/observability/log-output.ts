@@ -29,8 +29,8 @@ export class LogOutput {
 
   /**
    * If `fd` is a pipe, it must be non-blocking. Otherwise the process cannot exit while nobody
-   * reads the pipe. `recovered` is called with the number of dropped lines once the output has
-   * caught up.
+   * reads the pipe. If log lines had to be dropped, `recovered` is called with their number once
+   * the output has caught up.
    */
   constructor(fd: number, recovered: (lostLines: number) => void) {
     this.#fd = fd
@@ -50,8 +50,8 @@ export class LogOutput {
   /** Writes all waiting lines synchronously, when the process exits. */
   flush(): void {
     const deadlineMs = performance.now() + LAST_LINES_MS
-    // A chunk that a background thread is already writing is left out. The process waits for that
-    // thread before it exits, so the chunk would be written twice.
+    // Leave out the chunk of log lines that a background thread is already writing. The process
+    // waits for that thread before it exits, so the chunk would otherwise be written twice.
     let rest = Buffer.concat([this.#state === 'refused' ? this.#chunk : NO_BYTES, Buffer.from(this.#waiting)])
     this.#waiting = ''
     while (rest.length > 0) {

@@ -10,9 +10,9 @@ import { MEMORY_FACTORS, type MissProjection } from '../model/miss-projection.ts
  */
 const MIN_READS = 1000
 /**
- * More memory is advised only if the avoided misses are at least `MIN_GAIN_OF_MISSES` of the
- * current misses and at least `MIN_GAIN_OF_READS` of all reads. A smaller gain is within the error
- * of the estimate.
+ * More memory is advised only if it would avoid enough misses: at least the fraction
+ * `MIN_GAIN_OF_MISSES` of the current misses, and at least the fraction `MIN_GAIN_OF_READS` of all
+ * reads. A smaller gain is within the error of the estimate.
  */
 const MIN_GAIN_OF_MISSES = 0.05
 const MIN_GAIN_OF_READS = 0.001
@@ -26,8 +26,8 @@ interface Size {
 export interface MemoryAdvice {
   readonly missRatio: number
   /**
-   * The projected miss ratios if each member had `factor` times its memory. Factors for which no
-   * projection is available yet are left out.
+   * The projected miss ratio for each candidate memory size. A size is given as a `factor` of each
+   * member's current memory. Sizes for which no projection is available yet are left out.
    */
   readonly sizes: readonly Size[]
   readonly text: string
@@ -61,8 +61,9 @@ export function memoryAdviceOf(members: readonly MissProjection[], commandFor?: 
 }
 
 /**
- * Chooses the memory size to advise: twice the current memory if that avoids enough misses, and
- * otherwise the smallest size that does. `now` is the current miss ratio.
+ * Chooses which of the candidate memory sizes to advise. Twice the current memory is preferred if
+ * it avoids enough misses. Otherwise the smallest candidate that avoids enough misses is chosen.
+ * `now` is the current miss ratio.
  */
 function advisedSize(now: number, sizes: readonly Size[]): Size | undefined {
   const better = sizes.filter(

@@ -2,9 +2,9 @@
  * Refusal log: the errors that clients of this member have received. Many applications swallow such
  * errors, so `TOP` lists them.
  *
- * Errors with the same protocol, command, code and reason share a row, whatever numbers the reason
- * contains. If there are too many rows, the frequent ones are kept, as in `Tally`. The protocol
- * servers remove values from the reasons, and decide which errors are routine.
+ * Errors with the same protocol, command, code and reason text share a row, even if the texts
+ * differ in their numbers. If there are too many rows, the frequent ones are kept, as in `Tally`.
+ * The protocol servers remove values from the reasons, and decide which errors are routine.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Sample } from './metric-registry.ts'

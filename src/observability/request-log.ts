@@ -1,13 +1,14 @@
 /**
  * Request log: receives the finished requests of all protocols, and passes the slow ones to the
- * slow log and to the log. Protocol servers compare the duration with `thresholdMs` first, so that
- * they describe only the requests that are wanted. They report errors to `refusals`.
+ * slow log and to the process log. Protocol servers first compare a request's duration with
+ * `thresholdMs`, so that they need not describe the fast requests. They report errors to
+ * `refusals`.
  *
- * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is sampled.
- * To sample a request, the threshold drops to 0 until the next request is added.
+ * With tracing on, spans are created for a request that has a `traceparent` header, gets a log
+ * line, or is sampled. To take a sample, `thresholdMs` drops to 0 until the next request is added.
  *
- * A log line has the id of its entry in the slow log instead of the key, because keys are logged at
- * level `debug` only.
+ * A log line does not show the request's key, because keys are logged only at level `debug`. The
+ * line has the ID of the request's entry in the slow log instead.
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Logger, SILENT } from '../lib/logger.ts'
@@ -47,8 +48,8 @@ export class RequestLog {
   readonly slowLog = new SlowLog()
   readonly refusals: RefusalLog
   /**
-   * Protocol servers may skip `add` for a request that took less than this time, unless tracing is
-   * on and the request has a `traceparent`.
+   * Protocol servers need not report a request with `add` if it took less than this time. The
+   * exception is a request with a `traceparent` header while tracing is on.
    */
   thresholdMs = 0
   readonly #clock: Clock

@@ -10,10 +10,7 @@ import type { Phases } from '../model/timing.ts'
 /** Keys and arguments are cut at this length, as in Redis. */
 export const MAX_LOGGED_BYTES = 128
 
-/**
- * Limit for `SlowLog.peaks`, which keeps the slowest request of each second that had a slow
- * request.
- */
+/** Limit for the length of `SlowLog.peaks`, the list of the slowest request of each second. */
 const MAX_PEAKS = 900
 
 export interface SlowRequest {

@@ -3,9 +3,10 @@
  * packages read the `OTEL_*` variables themselves. This file is loaded only if tracing is on, so
  * `index.ts` does not export it.
  *
- * The member that received a request creates all its spans from the `Timing`. So the durations of
- * the phases are measured, but their positions follow the usual order. Spans have no keys or
- * values. Attributes follow the semantic conventions for HTTP, RPC and databases.
+ * The member that received a request creates all its spans afterwards, from the measured durations
+ * of its phases (`Timing`). The start times of the phases are not measured: the spans are laid out
+ * in the usual order of the phases. Spans have no keys or values. Attributes follow the semantic
+ * conventions for HTTP, RPC and databases.
  */
 import {
   type Attributes,
@@ -99,8 +100,9 @@ export class Tracing implements SpanRecorder {
   }
 
   /**
-   * Creates a child span for each phase of a request. The span `forward` encloses the work of the
-   * primary. The network time is assumed to be split equally before and after that work.
+   * Creates a child span for each phase of a request. For a forwarded request, the span `forward`
+   * encloses the spans of the phases at the primary. Half of the network time is assumed to precede
+   * these phases, and half to follow them.
    */
   #recordPhases(
     request: Span,
@@ -135,7 +137,8 @@ export class Tracing implements SpanRecorder {
   readonly #warn = (problem: unknown): void => {
     if (this.#clock.now() < this.#nextWarningMs) return
     this.#nextWarningMs = this.#clock.now() + WARNING_INTERVAL_MS
-    // If a host name has several addresses, each fails with its own error. Log only the first.
+    // A failed connection to a host with several addresses yields one error per address. Log only
+    // the first of these errors.
     const error = String(problem instanceof AggregateError ? problem.errors[0] : problem)
     this.#logger.warn({ error }, 'tracing has a problem: spans may be lost')
   }

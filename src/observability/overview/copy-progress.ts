@@ -18,13 +18,14 @@ export class CopyProgress {
     for (const { name, incompleteSlots } of replicas) {
       if (incompleteSlots === 0) continue
       const known = this.#begun.get(name)
-      // If more slots are out of sync than at the last update, add them to the total. Otherwise the
-      // number of finished slots (total minus remaining) would go down.
+      // If more of the replica's slots are out of sync than at the last update, add the difference
+      // to the total number of slots to sync. Otherwise the number of finished slots (total minus
+      // remaining) would go down.
       const added = Math.max(0, incompleteSlots - (this.#open.get(name) ?? 0))
       const slots = (known?.slots ?? 0) + added
-      // Measure the duration from the first finished slot on. Until then, the sync may only be
-      // waiting for a failed member to return, which would distort the estimate of the remaining
-      // time.
+      // Start timing the replica's sync only when its first slot is finished. Until then, the sync
+      // may only be waiting for a failed member to return, which would distort the estimate of the
+      // remaining time.
       begun.set(name, { slots, beganMs: known === undefined || slots === incompleteSlots ? nowMs : known.beganMs })
       open.set(name, incompleteSlots)
     }

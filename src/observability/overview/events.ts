@@ -1,7 +1,7 @@
 /**
- * Events: what happened to the members and their slots, noticed by each member on its own. Several
- * members notice the same event, or a part of it. `describeEvents` merges their records and
- * describes them in sentences.
+ * Events: what has happened to the members and their slots. Each member records the events that it
+ * notices, so several members may record the same event, or parts of it. `describeEvents` merges
+ * their records and describes each event in a sentence.
  */
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
 
@@ -16,7 +16,7 @@ export type EventKind =
   | 'ready'
   /** The member became the primary of slots that had no primary. */
   | 'took-over'
-  /** No replica was in sync for some of the slots that the member took over. */
+  /** The member took over slots of which no replica was in sync, so entries were lost. */
   | 'lost'
   /** The member transferred slots to others. */
   | 'transferred'
@@ -28,8 +28,8 @@ export interface EventRecord {
   /** The name of the member that the event is about. */
   readonly member: string
   /**
-   * When the event began, and when the latest occurrence that was merged into it happened. Both are
-   * in ms of cluster time.
+   * A record merges repeated occurrences of an event. These are the times of the first and the
+   * latest occurrence, in ms of cluster time.
    */
   readonly ms: number
   readonly untilMs: number
@@ -48,7 +48,9 @@ export interface ShownEvent {
 export const NOTICE_MS = 250
 const KEPT_RECORDS = 50
 const SHOWN_EVENTS = 30
-/** Records of the same kind and member count as one event if they are at most this far apart. */
+/**
+ * Two event records with the same kind and member are merged if they are at most this far apart.
+ */
 const SAME_EVENT_MS = 5000
 /**
  * Events of the same kind on several members are shown as one if they are at most this far apart.
@@ -63,7 +65,7 @@ const FAILOVER_MS = 30_000
 export class EventLog {
   #records: EventRecord[] = []
 
-  /** The latest records of this member, the oldest first. */
+  /** The most recent events that this member has recorded, oldest first. */
   get records(): readonly EventRecord[] {
     return this.#records
   }
@@ -156,7 +158,10 @@ function isSame(record: EventRecord, kind: EventKind, member: string, ms: number
   return record.kind === kind && record.member === member && ms - record.untilMs <= SAME_EVENT_MS
 }
 
-/** Whether `b` is of the same kind as `a` and follows it closely enough to be shown with it. */
+/**
+ * Whether the event `b` is of the same kind as the event `a`, and follows it so closely that the
+ * console shows both as one event.
+ */
 function isTogether(a: EventRecord, b: EventRecord): boolean {
   return a.kind === b.kind && b.ms >= a.ms && b.ms - a.untilMs <= TOGETHER_MS
 }

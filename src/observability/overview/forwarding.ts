@@ -19,7 +19,10 @@ export interface ForwardingInput {
   readonly maxStaleMs: number
 }
 
-/** Computes the forwarded share of the last minute's requests. `null` if there were no requests. */
+/**
+ * Computes which share of the last minute's requests was forwarded to another member. Returns
+ * `null` if there were no requests.
+ */
 export function forwardingOf(input: ForwardingInput): Forwarding | null {
   const recent = input.samples.filter(([step]) => step * STEP_MS > input.nowMs - PERIOD_MS)
   const sum = (figure: (typeof FIGURES)[number]): number =>

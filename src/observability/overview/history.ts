@@ -1,6 +1,7 @@
 /**
- * History: the figures of one member for the last 15 minutes, one sample every 5 s. Samples of
- * different members can be compared, because they are taken at the same steps of cluster time.
+ * History: the monitoring figures of one member for the last 15 minutes, with one sample every 5 s.
+ * Samples of different members can be compared, because all members take them at the same multiples
+ * of 5 s in cluster time.
  */
 import { MISS_REASONS, type MissReason } from '../../model/removal-reason.ts'
 import { quantileOf } from './quantile.ts'
@@ -9,8 +10,8 @@ export const STEP_MS = 5000
 /** The number of samples that span 15 minutes, including both ends. */
 export const KEPT_SAMPLES = 181
 /**
- * If a sample is taken late, it is also used for up to this many missed sampling intervals. After a
- * longer pause, the history has a gap.
+ * If a busy member has missed some sampling intervals, its next sample also fills the missed
+ * intervals, but at most this many. A longer pause leaves a gap in the history.
  */
 const MOST_LATE_STEPS = 6
 
@@ -73,7 +74,10 @@ export const FIGURES = [
   ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
 ] as const
 
-/** One sample: its time since 1970 in steps of `STEP_MS`, and the values of `FIGURES`. */
+/**
+ * One sample of the history. Its first element is the step number: the time since 1970 divided by
+ * `STEP_MS`. The values named in `FIGURES` follow.
+ */
 export type Sample = readonly [step: number, ...figures: (number | null)[]]
 
 export class History {
@@ -104,8 +108,8 @@ export class History {
   }
 
   /**
-   * Restores the history from before this member's restart, from samples that another member has
-   * kept.
+   * Restores the history from before this member's restart. The samples come from another member,
+   * which has kept a copy of them.
    */
   restore(samples: readonly Sample[]): void {
     const first = this.#samples[0]?.[0] ?? Number.POSITIVE_INFINITY
@@ -149,7 +153,8 @@ export class History {
 }
 
 /**
- * Rounds to three significant digits, or from 100 on to a whole number, to keep responses small.
+ * Rounds a figure to keep responses small: to a whole number if it is at least 100, and otherwise
+ * to three significant digits.
  */
 function rounded(value: number): number {
   return value >= 100 ? Math.round(value) : Number(value.toPrecision(3))

@@ -23,13 +23,14 @@ import type { MemberFigures, Overview } from './overview-types.ts'
 const GATHER_MS = STEP_MS
 const ASK_MS = 1000
 /**
- * An eviction starts a new `full` event only if there were no evictions for this long before it.
+ * The console's `full` event says that a member began to evict entries. A new such event is
+ * recorded only after this much time without evictions.
  */
 const EVICTION_PAUSE_MS = 10 * 60_000
 
 /**
- * The numbers of slots that this member, since its start, has taken over in a failover, has taken
- * over without their data, and has transferred to others.
+ * Three slot counts since this member's start: the slots that it has taken over in a failover,
+ * those that it has taken over without their data, and those that it has transferred to others.
  */
 export interface SlotCounters {
   readonly failedOver: number
@@ -39,8 +40,9 @@ export interface SlotCounters {
 
 interface Answer extends MemberFigures {
   /**
-   * The caller's own samples, as the responding member has kept them. They are sent only in
-   * response to the caller's first request, so that the caller regains its history after a restart.
+   * A copy of the asking member's own history, which the responding member has fetched earlier. The
+   * copy lets the asking member regain its history after a restart, so it is sent only when that
+   * member asks for all samples.
    */
   readonly yours: readonly Sample[]
 }
@@ -55,7 +57,10 @@ export interface MonitorParts {
   readonly version: string
   /** The number of replicas that each slot should have. */
   readonly replicas: number
-  /** The default for how stale a replica may be to answer a read. */
+  /**
+   * The option `maxStaleMs`: how stale a replica may be to answer a read, unless the client says
+   * otherwise.
+   */
   readonly maxStaleMs: number
   /** Upper bounds of the buckets of `Counters.durations`, in seconds. */
   readonly bounds: readonly number[]
@@ -76,7 +81,10 @@ export class Monitor {
   readonly #history: History
   readonly #events = new EventLog()
   readonly #copies = new CopyProgress()
-  /** The generation and state of each member at the last check, by name, to detect changes. */
+  /**
+   * The generation (process start time) and state of each member at the last check, by member name.
+   * They are kept to detect changes.
+   */
   #members = new Map<string, string>()
   #clusterInfoVersion = ''
   #ready = false
@@ -85,7 +93,10 @@ export class Monitor {
   #evictedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | null = null
   #gatheredMs = Number.NEGATIVE_INFINITY
-  /** The latest figures of the other members, by name. They are kept while a member is down. */
+  /**
+   * The latest monitoring figures of the other members, by member name. A member's figures are kept
+   * while it is down.
+   */
   readonly #others = new Map<string, MemberFigures>()
 
   constructor(parts: MonitorParts) {
@@ -107,8 +118,8 @@ export class Monitor {
   }
 
   /**
-   * Builds the overview of the cluster. It includes only the samples with a step number above
-   * `afterStep`. Takes up to a second.
+   * Builds the overview of the cluster, which takes up to a second. Of the history, it includes
+   * only the samples whose step number (time divided by `STEP_MS`) is above `afterStep`.
    */
   overview(afterStep: number, done: (overview: Overview) => void): void {
     const { topology, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
@@ -195,8 +206,8 @@ export class Monitor {
       members.set(name, id)
       const before = this.#members.get(name)
       if (before === id) continue
-      // Date the event with the member's generation, which is the start time of its process. All
-      // members then report the same time for this start.
+      // Use the member's generation as the time of the `started` event, because the generation is
+      // the start time of its process. All members then report the same time for this start.
       if (isLive({ state })) this.#events.add('started', name, generation)
       else if (before !== undefined) this.#events.add(state === 'dead' ? 'failed' : 'stopped', name, nowMs())
     }

@@ -1,4 +1,4 @@
-/** The overview as data. The console in `src/console` uses the same types. */
+/** The data types of the cluster overview. The console in `src/console` uses the same types. */
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MemoryAdvice } from '../memory-advice.ts'
 import type { EventRecord, ShownEvent } from './events.ts'
@@ -53,7 +53,7 @@ export interface ShownMember {
   readonly lagMs: number | null
 }
 
-/** Slots with the same primary and the same replicas that are in sync. */
+/** A group of slots that have the same primary and the same in-sync replicas. */
 export interface SlotGroup {
   readonly primary: string | null
   readonly replicas: readonly string[]
@@ -62,7 +62,7 @@ export interface SlotGroup {
 
 export interface ShownCopy extends RunningCopy {
   readonly from: string
-  /** The estimated time until the copy is complete. `null` until the first slot is done. */
+  /** The estimated time until the replica is in sync. `null` until its first slot is in sync. */
   readonly leftMs: number | null
 }
 
@@ -84,7 +84,7 @@ export interface Verdict {
 export interface Forwarding {
   readonly share: number
   readonly crossZoneShare: number
-  /** Advice on how to forward fewer requests. `null` if the share is small. */
+  /** Advice on how to forward fewer requests. `null` if only a small share of them is forwarded. */
   readonly hint: string | null
 }
 
@@ -116,8 +116,8 @@ export interface Overview {
   readonly refused: number
   readonly stepMs: number
   /**
-   * The names of the values in a sample. Each sample is an array of its step number, followed by
-   * these values in this order.
+   * The names of the values in a history sample. Each sample is an array: first its step number
+   * (its time divided by `stepMs`), and then these values in this order.
    */
   readonly figures: readonly string[]
   readonly samples: Readonly<Record<string, readonly Sample[]>>

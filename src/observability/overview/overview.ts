@@ -1,6 +1,6 @@
 /**
- * Overview: what the first page of the console shows, as data. `verdict.ts` judges the same
- * figures, so that both agree.
+ * Overview: computes the data that the first page of the console shows. The health verdict
+ * (`verdict.ts`) is derived from the same figures, so it always agrees with the rest of the page.
  */
 import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
 import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
@@ -14,15 +14,15 @@ export interface OverviewInput {
   readonly report: ClusterReport
   readonly respPort: number
   readonly ranges: readonly SlotRange[]
-  /** The figures that each member has reported, by its name. */
+  /** The monitoring figures that each member has reported, by member name. */
   readonly figures: ReadonlyMap<string, MemberFigures>
   /** The number of replicas that each slot should have. */
   readonly replicas: number
   readonly maxStaleMs: number
   readonly nowMs: number
   /**
-   * The overview includes only samples with a higher step number, because the console already has
-   * the earlier samples.
+   * The step number (time divided by `STEP_MS`) of the newest history sample that the console
+   * already has. The overview includes only later samples.
    */
   readonly afterStep: number
   readonly resizeCommand: ResizeCommand
@@ -34,8 +34,8 @@ export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
-  // Use the second newest sampling step, as the charts do, because some members may not have taken
-  // the newest sample yet.
+  // Take the members' current figures from the second newest sampling interval, as the charts do,
+  // because some members may not have taken the newest sample yet.
   const step = samples.reduce((latest, [at]) => Math.max(latest, at), 0) - 1
   const members = report.members
     .filter(({ state }) => state !== 'left')
@@ -47,7 +47,7 @@ export function overviewOf(input: OverviewInput): Overview {
     return state === 'down' || own === undefined ? [] : { name, ...own }
   })
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
-  // Ignore what members that do not respond have reported earlier, because it is outdated.
+  // Use only the figures of members that respond. The figures of the other members are outdated.
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
   const stalled = [...new Set(responding.flatMap(({ name }) => figures.get(name)?.stalled ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>

@@ -62,7 +62,7 @@ interface Facts {
   readonly total: number
   readonly unserved: number
   readonly uncopied: number
-  /** An estimate of the most keys that would be lost if one more member failed. */
+  /** An estimate of how many keys would be lost, in the worst case, if one more member failed. */
   readonly lost: number
   readonly down: readonly string[]
   readonly unready: readonly ShownMember[]

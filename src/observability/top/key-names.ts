@@ -1,4 +1,7 @@
-/** Key names for the statistics of `TOP`: the first bytes of a stored key as a latin1 string. */
+/**
+ * Key names for the statistics of `TOP`. A key is counted under a name, which consists of the first
+ * bytes of the stored key, as a latin1 string.
+ */
 import { clientKey, DATABASES, databaseOf, PREFIX_BYTES } from '../../model/stored-key.ts'
 import type { Named } from './top-report.ts'
 
@@ -8,7 +11,10 @@ const MAX_NAME_BYTES = 256
  * `|`). The first segment may also begin with a separator, as in `/api/` and Django's `:1:`.
  */
 const SEGMENTS = /^(.[^:/|]*[:/|]+)([^:/|]+[:/|]+)?/s
-/** The fallback for keys without `:`, `/` or `|`: a leading word that ends with `-`, `_` or `.`. */
+/**
+ * Matches the prefix of a key that has none of the separators `:`, `/` and `|`: a leading word that
+ * ends with `-`, `_` or `.`.
+ */
 const WORD = /^([a-z]+[-_.])/i
 
 /** Returns the name under which a key is counted, or `null` for internal entries such as leases. */

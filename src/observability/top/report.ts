@@ -1,4 +1,4 @@
-/** Merges the figures of the members into the report of Top. */
+/** Merges the statistics of all members into the `TOP` report. */
 import type { MissProjection } from '../../model/miss-projection.ts'
 import { MISS_REASONS } from '../../model/removal-reason.ts'
 import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
@@ -75,8 +75,8 @@ export function reportOf(
       .sort((a, b) => b.bytes - a.bytes)
       .slice(0, SHOWN_ROWS),
     slowest: slowestOf(members.flatMap(({ slowest }) => slowest)),
-    // Show more rows for unexpected errors than in the other lists, because a rare error can be the
-    // most important one.
+    // The list of unexpected errors gets more rows than the report's other lists, because a rare
+    // error can be the most important one.
     refused: [
       ...refused.filter(({ isRoutine }) => !isRoutine).slice(0, SENT_ROWS),
       ...refused.filter(({ isRoutine }) => isRoutine).slice(0, SHOWN_ROWS),
@@ -92,7 +92,10 @@ export function slowestOf<Command extends { readonly durationMs: number }>(comma
   return commands.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SHOWN_ROWS)
 }
 
-/** Selects the largest prefixes, and lists each prefix of two segments below its first segment. */
+/**
+ * Selects the key prefixes with the highest totals, and orders them as an outline: a prefix of two
+ * segments, such as `shop:cart:`, is listed below its first segment, `shop:`.
+ */
 function outline<Field extends string>(rows: readonly Row<Field>[], whole: number): [Prefix, Figures<Field>][] {
   const firstOf = (name: string): string | undefined => prefixesOf(name)[0]
   const shown = rows

@@ -1,9 +1,11 @@
 /**
- * Survey: memory by prefix and the largest keys of this member's primary slots.
+ * Survey: a background scan of this member's primary slots, which finds the memory use per key
+ * prefix and the largest keys.
  *
- * A survey runs only after a request for its figures, in small batches with pauses. Slots are
- * hashes of keys, so the slots that are done are a sample of all keys. Their figures are scaled up
- * until the survey is complete. Keys that share a hash tag distort this estimate.
+ * A survey starts only when its results are requested, and runs in small batches with pauses. Keys
+ * are assigned to slots by hash, so the slots that were already scanned are a random sample of all
+ * keys. Until the survey is complete, the results are extrapolated from this sample. Keys that
+ * share a hash tag distort the estimate.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { type Entry, NEVER } from '../../model/entry.ts'
@@ -24,8 +26,9 @@ const OVERHEAD_BYTES = 64
 const MIN_REST_MS = 1000
 const REST_FACTOR = 4
 /**
- * Surveys start only on request. If the next survey starts more than this time after it was due,
- * the previous result is outdated, and an estimate from the running survey is shown instead.
+ * A survey starts only when its results are requested, so it may start long after it was due. If it
+ * starts more than this time late, the previous survey's result counts as outdated, and an estimate
+ * from the running survey is shown instead.
  */
 const OUTDATED_MS = 5000
 
@@ -49,7 +52,7 @@ export interface SurveyFigures {
   readonly entries: number
   readonly examined: number
   readonly bytes: number
-  /** The largest prefixes. The `total` of a row is its memory in bytes. */
+  /** The key prefixes that use the most memory. The `total` of a row is that memory in bytes. */
   readonly prefixes: readonly Row<'keys' | 'keysWithoutTtl'>[]
   readonly largest: readonly { readonly name: string; readonly bytes: number; readonly expires: boolean }[]
 }

@@ -1,7 +1,7 @@
 /**
- * Tally: sums of figures by name, in bounded memory. If there are too many names, the half with the
- * smallest `total` is dropped. Frequent names survive this, as in lossy counting (Manku and
- * Motwani, 2002). A sum can be too small, never too large.
+ * Tally: keeps sums of figures per name, such as per key or prefix, in bounded memory. If there are
+ * too many names, the half with the smallest `total` is dropped. Frequent names survive this, as in
+ * lossy counting (Manku and Motwani, 2002). So a sum can be too small, but never too large.
  */
 
 export type Figures<Field extends string> = Record<Field | 'total', number>
@@ -18,8 +18,8 @@ export class Tally<Field extends string> {
   }
 
   /**
-   * Returns the mutable figures of a name. Update them before the next call, which may drop the
-   * row.
+   * Returns the sums for a name, so that the caller can add to them. The caller must do so before
+   * it calls this method again, because that call may drop the name's row.
    */
   of(name: string): Figures<Field> {
     let figures = this.#rows.get(name)

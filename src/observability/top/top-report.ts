@@ -30,7 +30,7 @@ export interface Rates {
 }
 
 export interface HotKey extends Named, Rates {
-  /** The member that served most of the operations. */
+  /** The name of the member that served most of the operations on this key. */
   readonly member: string
 }
 
@@ -54,16 +54,20 @@ export interface PrefixMemory extends Prefix {
   readonly bytes: number
 }
 
-/** The connections with the same protocol, host and name. */
+/** A group of client connections with the same protocol, host and client name. */
 export interface ClientGroup {
   readonly protocol: string
   readonly host: string
-  /** The name of `CLIENT SETNAME`, or the library, or the `User-Agent`. May be empty. */
+  /**
+   * The client name: the one set with `CLIENT SETNAME`, or the name of the client library, or the
+   * `User-Agent`. May be empty.
+   */
   readonly name: string
   readonly connections: number
   /**
-   * In a report, the requests per second. In the raw figures that a single connection provides, the
-   * number of requests since these figures were last collected.
+   * The unit depends on where the object is used. In the `TOP` report, this is requests per second.
+   * In the raw statistics of a single connection, it is the number of requests since these
+   * statistics were last collected.
    */
   readonly requests: number
   /** The memory of waiting requests, and of responses that the client has not read. */
@@ -113,8 +117,8 @@ export interface RefusedCommand {
   readonly firstMs: number
   readonly lastMs: number
   /**
-   * The last five clients that got the error. A client is not listed if the error occurred in a
-   * script that was forwarded to another member.
+   * The last five clients that got the error. If the error occurred in a script that was forwarded
+   * to another member, that script's client is not listed.
    */
   readonly clients: readonly RefusedClient[]
 }
@@ -129,7 +133,10 @@ export interface TopReport {
   readonly hotKeys: readonly HotKey[]
   readonly hotPrefixes: readonly (Prefix & Rates)[]
   readonly missedKeys: readonly MissedKey[]
-  /** The share of the keys that was examined for `bytes`, `memory` and `largestKeys`, 0 to 1. */
+  /**
+   * The share of all keys that was examined to estimate `bytes`, `memory` and `largestKeys`, from 0
+   * to 1.
+   */
   readonly examined: number
   /**
    * The memory of all keys and values, with an estimate for the indexes. Replicas are not counted.

@@ -1,7 +1,7 @@
 /**
- * Traffic: the keys, prefixes and clients that keep this member busy, and the reasons of its
- * misses. Keys come from samplers that restart every second. So low rates are counted exactly, and
- * high rates cost at most some hundred samples a second.
+ * Traffic: measures which keys, prefixes and clients keep this member busy, and why its reads miss.
+ * Operations on keys are sampled, and the samplers restart every second. Low rates are counted
+ * exactly. At high rates, at most a few hundred operations per second are sampled.
  */
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
