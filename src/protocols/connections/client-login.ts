@@ -1,6 +1,6 @@
 /**
- * Client login: who the client of a connection is, and what it may do. For HTTP, gRPC and the text
- * protocol; the RESP server has its own, with the errors of Redis.
+ * Client login: who the client of a connection is, and what it may do. This class serves HTTP, gRPC
+ * and the text protocol. The RESP server has its own login, which uses the errors of Redis.
  *
  * HTTP and gRPC clients send the header `Authorization` with each request: `Basic` with user and
  * password (RFC 7617), or `Bearer` with a password alone (RFC 6750). A connection normally repeats
@@ -80,11 +80,14 @@ export class ClientLogin {
   readonly #client: LoggedClient
   readonly #isLocal: boolean
   readonly #certificateName: string
-  /** The `AccessControl.version` for which `#grant` was computed. */
+  /**
+   * The version of the user configuration (`AccessControl.version`) for which the client's
+   * permissions in `#grant` were computed.
+   */
   #version: number | null = null
   /**
-   * The last `Authorization` header that was accepted, and the `AccessControl.version` at that
-   * time. While both stay the same, the password is not hashed again.
+   * The last `Authorization` header that was accepted, and the version of the user configuration at
+   * that time. While both stay the same, the password is not hashed again.
    */
   #header: string | undefined
   #headerVersion: number | null = null
@@ -92,7 +95,10 @@ export class ClientLogin {
   #name: string | null = null
   #grant: Grant | null = null
 
-  /** `barrier` catches exceptions in the delayed response to a failed login. */
+  /**
+   * The fault barrier catches exceptions that occur when the delayed response to a failed login is
+   * sent.
+   */
   constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket, barrier: FaultBarrier) {
     this.#barrier = barrier
     const { remoteAddress, remotePort, localAddress } = socket
@@ -187,8 +193,8 @@ export class ClientLogin {
   }
 
   /**
-   * Returns the current permissions, updated if the users have changed. `null`: a login is
-   * required.
+   * Returns the client's current permissions, and recomputes them if the users have changed.
+   * Returns `null` if the client must log in first.
    */
   #current(): Grant | null {
     if (this.#version !== this.#parts.access.version) this.#use(this.#userOf(this.#name))
@@ -219,8 +225,8 @@ export class ClientLogin {
   }
 
   /**
-   * The error for a client that may not proceed without a login. In protected mode, no login is
-   * possible, and the message says how to configure one.
+   * Returns the error for a client that may not proceed without a login. In protected mode, no
+   * login is possible, so the message says how to set a password.
    */
   #loginRequired(): CacheError {
     const { configured, whyLoginIsRequired } = this.#parts.access

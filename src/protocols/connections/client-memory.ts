@@ -1,25 +1,26 @@
 /**
  * Client memory: limits the memory that the clients of all protocol servers use on this member.
  *
- * 1. Input, output and state such as subscriptions share one budget. A request with a large
- *    response waits until the budget has room for it (`room-queue.ts`).
- * 2. Unread responses stop the execution of a connection's requests, never the reading of its
- *    input.
- * 3. Input, state, messages and small responses cannot wait for room. If they alone exceed the
- *    budget or the limit for one connection, the connection with the most of them is closed, with a
- *    counter and a log line. Redis 7 calls this client eviction (`maxmemory-clients`).
- * 4. Reading pauses only while a connection waits for this member, which continues without the
- *    client. The oldest unfinished request always continues.
+ * 1. The input, output and state (such as subscriptions) of all clients share one memory budget. A
+ *    request with a large response waits until that response fits into the budget
+ *    (`room-queue.ts`).
+ * 2. If a client does not read its responses, its further requests are not executed, but its input
+ *    is still read.
+ * 3. Input, state, pushed messages and small responses cannot wait for memory. If they alone exceed
+ *    the budget or the limit for one connection, the connection that holds the most of them is
+ *    closed. That is counted and logged. Redis 7 calls it client eviction (`maxmemory-clients`).
+ * 4. Reading from a connection pauses only for a wait that ends without any action of its client.
+ *    The oldest unfinished request always continues.
  *
- * Each protocol server opens one account for each connection, and reports every change of its size.
- * The accounts are also the list of clients for Top.
+ * Each protocol server opens one account for each connection, and reports every change of the
+ * connection's memory use to it. The accounts are also the list of clients for `TOP`.
  *
- * Many large requests that arrive at once are slowed down instead of rejected. While waiting input
- * exceeds a quarter of the limit for all, a connection whose input grows is paused, unless its
- * input is the oldest. The connection that was paused first continues when others have released as
- * much input as it holds, and at the latest when none has continued for 100 ms. It is not paused
- * again before its input is used up. So a client that stalls within a request delays the others by
- * 100 ms, and no client waits for another one to read or write.
+ * If many large requests arrive at once, they are slowed down instead of rejected. While the
+ * buffered input exceeds a quarter of the budget, reading is paused on each connection whose input
+ * grows, except the one with the oldest input. The connection that was paused first resumes when
+ * others have released as much input as it holds, or when no connection has resumed for 100 ms. It
+ * is not paused again before its input is used up. So a client that stalls within a request delays
+ * the others by 100 ms, and no client waits for another one to read or write.
  */
 
 import assert from 'node:assert/strict'
@@ -35,8 +36,8 @@ export interface MemoryClient {
   /** The name that the client has given itself, for example with `CLIENT SETNAME`. */
   readonly name?: string
   /**
-   * The number of requests since the connection was opened. `TOP` omits connections without
-   * requests.
+   * The number of requests since the connection was opened. The `TOP` report omits connections that
+   * have sent no request.
    */
   readonly requests?: number
   /**
@@ -46,9 +47,9 @@ export interface MemoryClient {
    */
   evict(reason: string): void
   /**
-   * Reports the connection's current output size to its account, which may be outdated because a
-   * socket does not signal every completed write. Returns the number of bytes sent since the
-   * connection was opened.
+   * Updates the connection's memory account with the current size of its unsent output. The account
+   * may be outdated, because a socket does not signal every completed write. Returns the number of
+   * bytes sent since the connection was opened.
    */
   measureOutput(): number
   /**
@@ -82,13 +83,16 @@ export class ClientMemory {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #open = new Set<ClientAccount>()
-  /** Accounts with a size above 0, in the order in which they began to use memory. */
+  /**
+   * The accounts of the connections that use any memory, in the order in which they began to use
+   * it.
+   */
   readonly #holding = new Set<ClientAccount>()
   /** The paused connections, in the order in which they were paused. */
   readonly #paused = new Set<ClientAccount>()
   /**
-   * When a paused connection was last resumed, by `Clock.now`. If none was resumed since pausing
-   * began: when the first connection was paused.
+   * When reading was last resumed on a paused connection, by `Clock.now`. Until the first
+   * connection is resumed, this is the time at which the first connection was paused.
    */
   #resumedMs = 0
   #watching: Timer | null = null
@@ -96,15 +100,16 @@ export class ClientMemory {
   outputBytes = 0
   #stateBytes = 0
   /**
-   * The part of `outputBytes` that consists of responses that were granted memory from the clients'
-   * budget. These bytes never cause a client to be evicted.
+   * The part of `outputBytes` that backpressure has already admitted: responses that had a memory
+   * reservation, or that fitted into the budget of all clients. These bytes never cause a client to
+   * be evicted.
    */
   #grantedBytes = 0
   /** The number of connections that were closed because of a memory limit. */
   evictedTotal = 0
   /**
-   * Called when a connection closes, with its requests since the last `collect`, so that the
-   * statistics do not lose them.
+   * Called when a connection closes. The argument includes the requests that `collect` has not
+   * reported yet, so that the traffic statistics do not lose them.
    */
   onClose: (client: ClientGroup) => void = () => {}
 
@@ -135,7 +140,7 @@ export class ClientMemory {
     return account
   }
 
-  /** Called by accounts when their connection has closed. */
+  /** Called by a connection's account when that connection has closed. */
   closed(account: ClientAccount): void {
     if (this.#open.delete(account) && account.newRequests > 0) this.onClose(account.collect())
   }
@@ -169,8 +174,9 @@ export class ClientMemory {
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
     if (account.inputBytes === 0) this.#resume(account)
     if (inputDelta < 0) this.#resumeNext(-inputDelta)
-    // Recheck the waiting requests even if memory use has grown. A response that can no longer fit
-    // into the budget at all may now be produced as the one response that is allowed to exceed it.
+    // Recheck the requests that wait for response memory, even if memory use has grown. One
+    // response at a time may exceed the clients' budget if it could not fit otherwise. After the
+    // growth, a waiting response may qualify for that exception.
     this.rooms.wake()
     if (inputDelta <= 0 && stateDelta <= 0 && outputDelta <= 0) return
     const { connectionBytes, totalBytes } = this.limits
@@ -182,9 +188,9 @@ export class ClientMemory {
   }
 
   /**
-   * Updates how many bytes of a connection's unread responses are granted, and so cannot get the
+   * Updates the connection's count of granted bytes: the unread response bytes that cannot get the
    * client evicted. A response is granted if its request had reserved memory, or if it fits into
-   * the clients' memory budget anyway.
+   * the memory budget of all clients anyway.
    */
   #responsesChanged(account: ClientAccount, deltaBytes: number): void {
     this.rooms.outputChanged(account, deltaBytes)
@@ -204,9 +210,9 @@ export class ClientMemory {
   }
 
   /**
-   * While connections are paused, resumes one whenever `MAX_WAIT_MS` pass without any being
-   * resumed. So a client that stalls in the middle of a request cannot keep the others paused
-   * forever.
+   * While reading is paused on any connections, this timer resumes one of them if none was resumed
+   * for `MAX_WAIT_MS`. So a client that stalls in the middle of a request cannot keep the others
+   * paused forever.
    */
   #watch(): void {
     this.#watching ??= this.#clock.after(this.#resumedMs + MAX_WAIT_MS - this.#clock.now(), () => {
@@ -249,8 +255,9 @@ export class ClientMemory {
   }
 
   /**
-   * Returns the connection to evict: the one that uses most memory, not counting responses that
-   * were granted memory. In a tie, returns the connection that has held memory longest.
+   * Returns the connection to evict: the one that uses the most memory. Responses that backpressure
+   * has admitted (`grantedBytes`) are not counted. In a tie, returns the connection that has held
+   * memory longest.
    */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
@@ -277,8 +284,9 @@ export class ClientAccount {
   /** The part of `outputBytes` that is responses to requests, not pushed messages. */
   responseBytes = 0
   /**
-   * The part of `responseBytes` that was granted memory from the clients' budget. These bytes never
-   * cause the client to be evicted.
+   * The part of `responseBytes` that backpressure has already admitted: responses that had a memory
+   * reservation, or that fitted into the budget of all clients. These bytes never cause the client
+   * to be evicted.
    */
   grantedBytes = 0
   /**

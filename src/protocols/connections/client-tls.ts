@@ -1,12 +1,14 @@
 /**
  * TLS for the clients of one port.
  *
- * `ClientTls` stands between the listener of a protocol server and its connections, which do not
- * know whether they are encrypted. One port can serve both kinds, because TLS begins with the byte
- * 0x16, and no protocol of this member does. So clients can change to TLS one after the other.
+ * `ClientTls` sits between the listener of a protocol server and its connection handlers, which do
+ * not know whether a connection is encrypted. One port can serve clients with and without TLS,
+ * because TLS begins with the byte 0x16, and no protocol of this member does. So clients can change
+ * to TLS one after the other.
  *
  * A handshake takes some milliseconds. After a restart, thousands of clients connect at once, so
- * each turn of the event loop begins only a few, and other clients are served in between.
+ * each turn of the event loop begins only a few handshakes, and other clients are served in
+ * between.
  */
 import type { Socket } from 'node:net'
 import { createServer, type Server, TLSSocket } from 'node:tls'
@@ -23,7 +25,9 @@ export interface ClientTlsOptions {
   readonly certificate: Certificate
   /** Whether clients without TLS are served too. */
   readonly allowsPlain: boolean
-  /** Whether clients may, or must, have a certificate of one of the CAs. */
+  /**
+   * Whether clients may, or must, present a certificate that one of the configured CAs has signed.
+   */
   readonly clientCertificates: 'none' | 'optional' | 'require'
   /** The protocol to offer in ALPN negotiation: `h2` for gRPC. */
   readonly protocol: 'h2' | 'http/1.1' | undefined
@@ -35,8 +39,8 @@ export interface ClientTlsOptions {
 }
 
 /**
- * Time limit for a new connection to send its first byte, and again for the rest of the TLS
- * handshake.
+ * Time limit for a new connection to send its first byte. The rest of the TLS handshake then gets
+ * the same time again.
  */
 const HANDSHAKE_MS = 30_000
 const HANDSHAKES_PER_TURN = 5
@@ -85,7 +89,10 @@ export class ClientTls {
     })
   }
 
-  /** Returns the handler for new TCP sockets. It calls `accept` after the TLS handshake, if any. */
+  /**
+   * Returns the handler for new TCP sockets. The handler calls `accept` after the TLS handshake, or
+   * without a handshake for a client that does not use TLS.
+   */
   protect(accept: Accept): Accept {
     this.#accept = accept
     return (socket) => this.#identify(socket)

@@ -2,10 +2,10 @@
  * Refused connections: clients over `maxClients` receive an error in their protocol, and are
  * closed.
  *
- * If the client has sent something that is not read, the kernel resets the connection, and the
- * client never sees the error. So the input of a refused connection is read for a moment. Only a
- * few connections are kept open for this, because each needs a file descriptor. Others are closed
- * as soon as the error is written.
+ * If a socket is closed while it has unread input, the kernel resets the connection, and the client
+ * never sees the error. So the input of a refused connection is read for a moment. Only a few
+ * connections are kept open for this, because each needs a file descriptor. Others are closed as
+ * soon as the error is written.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'

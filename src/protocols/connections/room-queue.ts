@@ -6,10 +6,11 @@
  * budget of all clients, and no earlier request is waiting for memory. A response of unknown size
  * fits if any of the budget is left.
  *
- * Some responses would not fit even if all clients read their output. One of these at a time is
- * produced above the budget, and so is one of unknown size. This overdraft ends when the client has
- * read that response. So every request is served eventually, provided that clients read. While a
- * request waits, other clients that do not read are therefore closed.
+ * Some responses would not fit even if all clients read their output. So one response at a time may
+ * exceed the budget: either such an oversized response, or one of unknown size. This exception is
+ * called the overdraft, and ends when the client has read that response. Every request is thus
+ * served eventually, provided that clients read their output. To ensure that, clients that do not
+ * read are disconnected while a request waits.
  */
 import { clientGone, type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
@@ -17,16 +18,18 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError } from '../../model/errors.ts'
 
 /**
- * While requests wait for memory, a client is disconnected if this many checks in a row find that
- * it has not read its output. Counting checks instead of measuring time ensures that no client is
- * disconnected only because this process was paused. Lower: clients on slow networks lose their
- * connections. Higher: a client that hangs delays the large responses of others for longer.
+ * While requests wait for response memory, clients are checked regularly. A client is disconnected
+ * if this many checks in a row find that it has not read its output. Checks are counted instead of
+ * time, so that a pause of this process cannot get a client disconnected. Lower: clients on slow
+ * networks lose their connections. Higher: a client that hangs delays the large responses of others
+ * for longer.
  */
 const MAX_STALLED_CHECKS = 5
 const CHECK_MS = 1000
 /**
- * A client counts as reading only if at least this many bytes could be sent to it. Fewer bytes
- * prove nothing, because HTTP/2 sends answers to pings even while a response is stalled.
+ * A client counts as reading its output only once at least this many more bytes were sent to it.
+ * Fewer bytes prove nothing, because HTTP/2 sends answers to pings even while a response is
+ * stalled.
  */
 const MIN_READ_BYTES = 16 * 1024
 
@@ -60,12 +63,13 @@ interface Waiter {
 interface Overdraft {
   readonly account: Account
   /**
-   * One request at a time is allowed to exceed the clients' memory budget. This field is that
-   * request's reservation, or `null` once its response is written.
+   * One request at a time is allowed to exceed the memory budget of all clients. This field is that
+   * request's memory reservation. It becomes `null` once the response is written.
    */
   room: Room | null
   /**
-   * The bytes of the over-budget response that were written but that the client has not read yet.
+   * How many bytes of the one response that may exceed the memory budget were written, but not yet
+   * read by the client.
    */
   unreadBytes: number
 }
@@ -126,8 +130,8 @@ export class RoomQueue {
   }
 
   /**
-   * Whether a new request may reserve `bytes` for its response now. It may if the bytes fit into
-   * the clients' memory budget, or if it becomes the one request that is allowed to exceed the
+   * Whether a new request may reserve `bytes` for its response now. Normally the bytes must fit
+   * into the memory budget of all clients. As an exception, one request at a time may exceed that
    * budget.
    */
   admits(room: Room, bytes: number): boolean {
@@ -141,8 +145,8 @@ export class RoomQueue {
   }
 
   /**
-   * Schedules a new check of the requests that wait for memory. Called when one of them may fit
-   * now.
+   * Schedules a new check of the requests that wait for response memory. Called whenever enough
+   * memory may have become available for one of them.
    */
   wake(): void {
     if (this.#waiting.size === 0) return
@@ -264,8 +268,8 @@ export class Room implements ResponseRoom {
   readonly account: Account
   bytes = 0
   /**
-   * True while the request holds a memory reservation. The size of its response then cannot cause
-   * the client to be evicted.
+   * True while the request holds a memory reservation. While it does, its client is not evicted
+   * because of the size of the response.
    */
   isTaken = false
   #isBehind = false
@@ -299,7 +303,10 @@ export class Room implements ResponseRoom {
     if (this.#waits > 0) this.#queue.wake()
   }
 
-  /** Releases the reservation for good, because the request has ended. A pending `wait` fails. */
+  /**
+   * Releases the memory reservation permanently, because the request has ended. A pending `wait`
+   * fails.
+   */
   close(): void {
     this.#isOver = true
     this.release()

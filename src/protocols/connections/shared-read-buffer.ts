@@ -2,11 +2,11 @@
  * SharedReadBuffer: all sockets read into one buffer.
  *
  * With `data` events, Node.js allocates an ArrayBuffer for each read. Memory outside the heap
- * triggers garbage collections, which took an eighth of the CPU in pipelined workloads. Node.js can
- * read into a given buffer (`onread` of net.Socket), but only for sockets that the program creates
- * itself. So the server accepts connections without reading (`pauseOnConnect`) and creates a second
- * socket with the handle of the accepted one. The accepted socket remains for the connection count
- * of the server and is destroyed with the second one.
+ * triggers garbage collections, which used an eighth of the CPU time in pipelined workloads.
+ * Node.js can read into a given buffer (`onread` of net.Socket), but only for sockets that the
+ * program creates itself. So the server accepts connections without reading (`pauseOnConnect`) and
+ * creates a second socket with the handle of the accepted one. The accepted socket object is kept
+ * so that the server still counts the connection, and is destroyed together with the second socket.
  */
 import assert from 'node:assert/strict'
 import { type BoundSocket, Socket } from 'node:net'
@@ -25,8 +25,8 @@ export type OnRead = (shared: Buffer, length: number, isFull: boolean) => void
 
 export interface SocketReader {
   /**
-   * Returns the socket to use instead of `accepted`. Its input goes to `received`; it emits no
-   * `data` events.
+   * Returns the socket that the caller must use instead of the socket `accepted`. Its input is
+   * passed to the callback `received`, and not emitted as `data` events.
    */
   adopt(accepted: Socket, received: OnRead): Socket
 }

@@ -1,8 +1,9 @@
 /**
  * Waiting input: a queue of bytes that a client has sent while its requests are not executed.
  *
- * Input is copied once, into blocks that grow with the queue. So many small pieces, or many clients
- * with a few bytes each, use little more memory than the bytes need. Appending n bytes costs O(n).
+ * Input is copied once, into blocks that grow with the queue. The overhead therefore stays low,
+ * both for a client that sends many small chunks and for many clients with a few bytes each.
+ * Appending n bytes costs O(n).
  */
 const FIRST_BLOCK_BYTES = 1024
 const MAX_BLOCK_BYTES = 64 * 1024

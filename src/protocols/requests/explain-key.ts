@@ -1,7 +1,7 @@
 /**
- * Where a key is and what is stored under it, for `GET /explain/{key}` and the console. The value
- * itself is not read. The result comes by callback, because a script can call EXPLAIN and then
- * needs the reply at once.
+ * Explains where a key is and what is stored under it, for `GET /explain/{key}` and the console.
+ * The value itself is not read. The result is passed to a callback instead of a promise, because a
+ * script can call EXPLAIN and then needs the reply synchronously.
  */
 
 import type { Cache, Removal, Topology } from '../../cache/cache.ts'

@@ -5,9 +5,9 @@
  * them: the cache would lose the other results of a batch, or keep a slot locked. So the barrier
  * wraps each callback, and each handler of a socket event.
  *
- * A failed assertion passes every barrier. The store and replication use assertions for their
- * invariants, and a member must not serve or replicate data that it cannot trust. So the code of a
- * request throws plain errors instead.
+ * A failed assertion is never caught by a barrier. The store and replication use assertions for
+ * their invariants, and a member must not serve or replicate data that it cannot trust. So the code
+ * of a request throws plain errors instead.
  */
 import { AssertionError } from 'node:assert'
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'

@@ -1,4 +1,7 @@
-/** The types of key listings and key explanations that clients get. The console uses them too. */
+/**
+ * The data types of the key listings and key explanations that clients receive. The console uses
+ * them too.
+ */
 import type { RemovalReason } from '../../model/removal-reason.ts'
 
 /** The types of Redis, and `json` for strings that were written as JSON. */
@@ -14,7 +17,7 @@ export interface ListedKey {
 /** One page of the keys that match a prefix and a suffix. */
 export interface KeyList {
   readonly keys: readonly ListedKey[]
-  /** The number of matching keys on this page and on all later pages. */
+  /** The total number of matching keys, counting this page and all later pages. */
   readonly count: number
   /** Whether all matching keys were counted. If false, `count` is a lower bound. */
   readonly isComplete: boolean
@@ -31,8 +34,8 @@ export interface KeyList {
 /** Why a key does not exist. */
 export interface Absence {
   /**
-   * Why the key was removed. `null` if no member has a record of its removal. The records then
-   * reach back to the time `ms`.
+   * Why the key was removed. `null` if no member has a record of its removal. In that case, the
+   * field `ms` says how far back the members' records of removals go.
    */
   readonly reason: RemovalReason | null
   /** When the key was removed, in ms since 1970, accurate to a second. */

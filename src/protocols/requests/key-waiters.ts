@@ -1,6 +1,6 @@
 /**
- * Key waiters: clients whose requests find nothing yet, such as BLPOP on an empty list. A request
- * is tried again when one of its keys changes, until it has a result or is ended.
+ * Key waiters: the blocked requests that wait for a key to change, such as BLPOP on an empty list.
+ * A request is tried again when one of its keys changes, until it has a result or is ended.
  *
  * The requests for a key are tried in the order in which they came, one after the other, until one
  * of them finds nothing. So the clients of one member are served first come, first served.
@@ -20,8 +20,9 @@ export interface WaitingRequest {
   readonly database: number
   readonly keys: readonly Buffer[]
   /**
-   * The consumer group, if the request reads a stream. If such a request finds nothing, only the
-   * waiting requests of the same group are skipped. Such a request is always tried at least once,
+   * The consumer group, if the request reads a stream through one. Normally, when one waiting
+   * request finds nothing, all later requests for the key are skipped. With a group, only the later
+   * requests of the same group are skipped. A request with a group is always tried at least once,
    * because that registers its consumer. It is also tried again if the key is removed.
    */
   readonly group?: string | undefined
@@ -32,7 +33,9 @@ export interface WaitingRequest {
 interface Waiter {
   readonly request: WaitingRequest
   readonly names: readonly string[]
-  /** The latest attempt. Attempts of one request never overlap. */
+  /**
+   * The result of the latest attempt to execute the request. Attempts of one request never overlap.
+   */
   last: Promise<Attempt>
   isTried: boolean
   ended: boolean
@@ -47,7 +50,10 @@ interface Queue {
    */
   isDue: boolean
   isServing: boolean
-  /** The last attempt found nothing, and the key has not changed since. */
+  /**
+   * True if the last attempt of a waiting request found nothing under the key, and the key has not
+   * changed since.
+   */
   isEmpty: boolean
   /** The number of waiters that belong to a consumer group of a stream. */
   consumers: number
@@ -61,7 +67,8 @@ export class KeyWaiters implements ChangeListener {
   #stopObserving: (() => void) | null = null
 
   /**
-   * `mayHelp` says whether an event on a key could unblock requests, which are then tried again.
+   * The function `mayHelp` decides whether an event on a key could unblock the requests that wait
+   * for that key. If so, they are tried again.
    */
   constructor(cluster: Pick<Cluster, 'observe'>, clock: Clock, mayHelp: (event: KeyEvent) => boolean) {
     this.#cluster = cluster
@@ -80,9 +87,9 @@ export class KeyWaiters implements ChangeListener {
   }
 
   /**
-   * Tries the request after each change of its keys, until it is done. Returns a function that
-   * cancels the wait. That function resolves to true if an attempt that was already in progress has
-   * completed the request despite the cancellation.
+   * Retries a blocked request after each change of its keys, until the request is done. Returns a
+   * function that cancels the wait. An attempt may be in progress at that moment, so the function
+   * returns a promise, which resolves to true if that attempt has completed the request.
    */
   wait(request: WaitingRequest): () => Promise<boolean> {
     const names = [...new Set(request.keys.map((key) => nameOf(key.toString('latin1'), request.database)))]

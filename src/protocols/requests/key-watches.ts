@@ -1,10 +1,11 @@
 /**
- * Key watches: the changes of the keys with a prefix in database 0, for `GET /watch` and the gRPC
- * method `Watch`. A watch reports no values and no past changes, so its first message is `reset`.
+ * Key watches: report changes of the keys that have a given prefix in database 0, for `GET /watch`
+ * and the gRPC method `Watch`. A watch reports no values and no past changes. So its first message
+ * is `reset`, which tells the client that any key may have changed.
  *
- * A watch has one batch of changes on its way to the client, and collects the next one meanwhile.
- * If that batch grows beyond its limit, one `reset` replaces it. So a slow client costs a fixed
- * amount of memory, and learns that it has missed something.
+ * A watch has one batch of changes on its way to the client, and collects the next batch meanwhile.
+ * If the collected batch grows beyond its limit, a single `reset` replaces it. So a slow client
+ * costs a fixed amount of memory, and learns that it has missed something.
  */
 import type { AccessControl, User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
@@ -28,7 +29,10 @@ const CHANGE_BYTES = 40
 const HEARTBEAT_MS = 500
 
 export interface Change {
-  /** What happened. For `invalidate`, `key` is a prefix. For `reset`, any key may have changed. */
+  /**
+   * The kind of change. The cause `invalidate` means that all keys with the prefix in `key` were
+   * invalidated. The cause `reset` means that any key may have changed.
+   */
   readonly cause: KeyEvent['cause'] | 'invalidate' | 'reset'
   /** The bytes of the key as latin1. Empty for `reset`. */
   readonly key: string
@@ -53,7 +57,10 @@ interface WatchParts {
 
 export class KeyWatches {
   readonly #parts: WatchParts
-  /** The active watches: for each output, the function that stops its watch. */
+  /**
+   * The active watches. The map leads from each watch's output (its client) to the function that
+   * stops the watch.
+   */
   readonly #watches = new Map<WatchOutput, () => void>()
   #closed = false
 
@@ -74,8 +81,9 @@ export class KeyWatches {
     if (this.#watches.size >= MAX_WATCHES)
       throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
     if (this.#closed) throw stopping()
-    // Check that the user is still current. A gRPC client can send its request message long after
-    // the headers with its login, and the users may have been reloaded in between.
+    // Refuse the watch if the users were reloaded since the client's login was checked. That can
+    // happen because a gRPC client can send its request message long after the headers that carry
+    // its login.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
     const barrier = new FaultBarrier((error) => {
       stop()
@@ -129,8 +137,9 @@ class Watch implements ChangeListener {
 
   invalidated(prefix: string, database: number): void {
     if (database !== 0 || !(prefix.startsWith(this.#prefix) || this.#prefix.startsWith(prefix))) return
-    // If the user may not read the invalidated prefix itself, send `reset` instead of revealing it.
-    // The client must still be told, because it may be allowed to read some keys with this prefix.
+    // If the user may not read the invalidated prefix, do not reveal it, and send `reset` (any key
+    // may have changed) instead. The client must still be told, because it may be allowed to read
+    // some keys with this prefix.
     if (this.#mayRead(prefix)) this.#add({ cause: 'invalidate', key: prefix })
     else this.reset()
   }

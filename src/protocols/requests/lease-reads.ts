@@ -1,10 +1,12 @@
 /**
- * Lease reads: reads whose client computes a missing value. One client gets the lease of the key
- * (see `cache/stampede-leases.ts`). The others get the old value, or wait for the new one.
+ * Lease reads: reads that protect against cache stampedes. If the value is missing or due for a
+ * refresh, one client gets the key's lease and computes it (see `cache/stampede-leases.ts`). The
+ * other clients get the old value, or wait for the new one.
  *
- * A hit costs one ordinary read. The clients that wait for the same key share their attempts, so
- * the load on its primary does not grow with their number. An attempt follows each write to the
- * key. The end of a lease causes no event, so there is also an attempt every `RETRY_MS`.
+ * A hit costs one ordinary read. For all clients that wait for the same key, this member asks the
+ * primary only once per attempt, so the load on the primary does not grow with their number. An
+ * attempt is made after each write to the key. The end of a lease causes no event, so an attempt is
+ * also made every `RETRY_MS`.
  */
 
 import type { Cache } from '../../cache/cache.ts'
@@ -56,7 +58,7 @@ const NOTHING: LeaseResult = { error: null, entry: null, token: null }
 
 interface Waiter {
   readonly request: LeaseRequest
-  /** Removes the waiter from its group, and responds to the client. */
+  /** Removes this client from the clients that wait for the key, and responds to it. */
   readonly finish: LeaseDone
 }
 
@@ -91,8 +93,8 @@ export class LeaseReads {
     this.#execute(database, new Operation().reset(Op.Get).setKey(key), request.room ?? null, ({ error, entry }) => {
       if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
         done({ error, entry, token: null })
-      // The value is due for a refresh. If the lease request fails, return the old value, not the
-      // error.
+      // The value exists but expires soon, so ask for the lease to refresh it. If that request
+      // fails, return the old value, not the error.
       else if (entry !== null)
         this.#ask(request, (result) =>
           done(result.entry === null && result.token === null ? { ...NOTHING, entry } : result),
@@ -149,8 +151,8 @@ export class LeaseReads {
         this.#groups.delete(name)
         group.stop()
       }
-      // The waiting clients share one copy of the value, but each response copies it again. So a
-      // large value must first reserve response memory for each client.
+      // The waiting clients share one copy of the value, but each response copies it again. So if
+      // the value is large, first reserve memory for this client's response.
       const bytes = result.entry?.bytes ?? 0
       if (request.room == null || bytes <= SMALL_RESULT_BYTES) done(result)
       else request.room.wait(bytes, (error) => done(error === null ? result : { ...NOTHING, error }))
@@ -172,9 +174,9 @@ export class LeaseReads {
    */
   async #attempt(waiters: ReadonlySet<Waiter>): Promise<Attempt> {
     for (const { request, finish } of waiters) if (request.requester.gone) finish(NOTHING)
-    // Only the clients that are waiting now get the result. A client that arrives during the
-    // attempt may just have deleted the key, and must not get the old value that the attempt may
-    // find.
+    // Take the list of waiting clients now, before asking the primary, and give the result only to
+    // these clients. A client that arrives later may just have deleted the key, and must not get
+    // the old value that this attempt may still find.
     const [first, ...others] = waiters
     if (first === undefined) return 'nothing'
     const result = await new Promise<LeaseResult>((resolve) => this.#ask({ ...first.request, room: null }, resolve))

@@ -18,9 +18,9 @@ const TOUCHED = ['no', 'maybe', 'yes'] as const
 /**
  * Executes operations concurrently, each at its own primary. Operations on one slot keep their
  * order. When all have finished, `done` gets three things: the error that most strongly implies
- * changed data (or `null`), the code of the operation that caused it, and whether any operation has
- * written. Once the results add up to more than `SMALL_RESULT_BYTES`, further operations wait for
- * response memory.
+ * changed data (or `null`), the code of the operation that caused that error, and whether any
+ * operation has written. Once the total size of the results exceeds `SMALL_RESULT_BYTES`, further
+ * operations wait for response memory.
  */
 export function executeInParallel(
   cache: Pick<Cache, 'database' | 'execute' | 'keepsOrder'>,
@@ -29,7 +29,10 @@ export function executeInParallel(
   each: (index: number, outcome: Outcome) => void,
   done: (error: CacheError | null, operation: Op, partly: boolean) => void,
 ): void {
-  /** By slot: the number of operations in progress, and the latest one. */
+  /**
+   * For each slot: the number of its operations that are in progress, and the operation that was
+   * started last.
+   */
   const slots = new Map<number, { open: number; latest: Operation }>()
   let failed: CacheError | null = null
   let failedOperation: Op = Op.Get
@@ -37,8 +40,8 @@ export function executeInParallel(
   let resultBytes = 0
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
-    // Read `room` (the reservation for the response) anew for each operation, because `UserCache`
-    // sets it only when it executes the first operation.
+    // The memory reservation for the response (`room`) is taken from the first operation. Read it
+    // anew each time, because `UserCache` sets it only when it executes that first operation.
     const { room } = operations[0] as Operation
     if (room?.isWaiting === true && slots.size > 0) return false
     const slot = operation.slotIn(cache.database)
@@ -96,9 +99,9 @@ export function deleteInParallel(
 }
 
 /**
- * Executes the writes of one multi-key command. If this member is alone, all writes are atomic
- * together. In a cluster, only the writes to the same slot are. `done` gets the same arguments as
- * in `executeInParallel`.
+ * Executes the writes of one multi-key command. If this member is alone, all writes together are
+ * atomic. In a cluster, only the writes to the same slot are atomic together. `done` gets the same
+ * arguments as in `executeInParallel`.
  */
 export function executeAsUnits(
   cache: Cache,

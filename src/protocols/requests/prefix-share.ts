@@ -1,16 +1,17 @@
 /**
  * Prefix share: a quota for prefix invalidations. Each invalidated prefix occupies a row in a
- * cluster-wide table for at least `MIN_RULE_MS`, and a full table refuses the prefixes of all
- * users. So a user who may write only some keys gets a quota, divided equally among the members.
+ * cluster-wide table for at least `MIN_RULE_MS`. Once that table is full, no user can invalidate
+ * further prefixes. So a user who may write only some keys gets a quota, which is divided equally
+ * among the members.
  */
 import type { AccessControl, User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { CacheError } from '../../model/errors.ts'
 
 /**
- * How many prefixes one user may invalidate per quota period, in the whole cluster. Prefixes of two
- * periods can be in the table of invalidation rules at once. So this number is below half of the
- * table's capacity, `MAX_PREFIX_RULES`.
+ * How many prefixes one user may invalidate per quota period, in the whole cluster. The table of
+ * invalidated prefixes can hold the prefixes of two periods at once. So this number is below half
+ * of the table's capacity, `MAX_PREFIX_RULES`, and one user cannot fill the table.
  */
 const PREFIXES_PER_USER = 1000
 

@@ -1,14 +1,16 @@
 /**
  * Scan with room: a scan with backpressure, which reserves response memory before it reads each
- * page. A page cannot be read again later, and any page may end with a value of the maximum size.
- * So memory for such a value stays reserved until the page has arrived.
+ * page. The memory must be reserved in advance, because a page cannot be read a second time. Any
+ * page may end with a value of the maximum size, so that much memory stays reserved until the page
+ * has arrived.
  */
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
 
 /**
- * Starts a scan that reserves response memory before each page. `heldBytes` returns how many bytes
- * of earlier pages the caller has not sent yet, which stay reserved.
+ * Starts a scan that reserves response memory before each page. The function `heldBytes` returns
+ * the size of the earlier pages that the caller has not sent yet. Memory for those pages stays
+ * reserved.
  */
 export function scanWithRoom(
   cache: Pick<Cache, 'scan' | 'limits'>,

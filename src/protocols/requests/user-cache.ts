@@ -40,9 +40,14 @@ const NO_BARRIER = new FaultBarrier((error) => {
 
 export class UserCache {
   readonly user: User
-  /** The first key that the request has used. Set only in a cache from `forRequest`. */
+  /**
+   * The first key that the request has used. Set only in the per-request copies that `forRequest`
+   * returns.
+   */
   firstKey: Buffer | null = null
-  /** Reserves memory for the response. Set only in a cache from `forRequest`. */
+  /**
+   * Reserves memory for the response. Set only in the per-request copies that `forRequest` returns.
+   */
   room: ResponseRoom | null = null
   #timing: Timing | null = null
   #barrier = NO_BARRIER
@@ -51,8 +56,8 @@ export class UserCache {
   readonly #denied: (reason: 'command' | 'key', object: string) => void
 
   /**
-   * `denied` is called whenever the user is refused a command or a key, with the name of that
-   * command or key.
+   * The callback `denied` is called whenever the user is refused a command or a key. It gets the
+   * name of that command or key.
    */
   constructor(
     cache: Cache,
@@ -67,8 +72,8 @@ export class UserCache {
   }
 
   /**
-   * Returns a copy for one request. Its operations are measured with `timing`, and its callbacks
-   * run behind `barrier`.
+   * Returns a copy of this cache for one request. The copy records the durations of its operations
+   * in `timing`, and wraps their callbacks in the fault barrier `barrier`.
    */
   forRequest(timing: Timing | null, barrier: FaultBarrier, room: ResponseRoom | null): UserCache {
     const cache = new UserCache(this.#cache, this.#access, this.user, this.#denied)
@@ -98,8 +103,8 @@ export class UserCache {
   }
 
   /**
-   * The fault barrier of the request. Callers wrap their other callbacks with it. Callbacks that
-   * are passed to this cache are wrapped already.
+   * The fault barrier of the request, which catches exceptions in callbacks. This cache wraps the
+   * callbacks that are passed to it. Callers must wrap their other callbacks themselves.
    */
   get barrier(): FaultBarrier {
     return this.#barrier
@@ -114,9 +119,7 @@ export class UserCache {
     return this.#cache.ack
   }
 
-  /**
-   * The default for how stale a replica may be that answers a read, if the client specifies none.
-   */
+  /** How stale a replica may be to answer a read, if the client specifies no limit. */
   get maxStaleMs(): number {
     return this.#cache.maxStaleMs
   }
@@ -148,7 +151,10 @@ export class UserCache {
     if (this.#timing !== null) this.#timing.isBlocking = true
   }
 
-  /** Whether `execute` would keep the operation behind earlier ones on its slot. */
+  /**
+   * Whether `execute` would run this operation after the earlier, unanswered operations on its
+   * slot.
+   */
   keepsOrder(operation: Operation): boolean {
     return this.#cache.keepsOrder(operation)
   }
@@ -269,7 +275,8 @@ class Delivery {
   #showsValue = false
 
   /**
-   * Returns a callback for the cache that calls `done`. With `showsValue`, collections become JSON.
+   * Returns a callback to pass to the cache, which forwards the outcome to `done`. If `showsValue`
+   * is true, a collection in the outcome is first converted to JSON.
    */
   static to(done: Done<Outcome>, barrier: FaultBarrier, showsValue: boolean): Done<Outcome> {
     const delivery = Delivery.#idle.pop() ?? new Delivery()
