@@ -81,8 +81,8 @@ async function runBench({ client, openClient, terminal, json, options }: Session
 }
 
 /**
- * Updates the progress bar regularly with the number of calls, or with the elapsed time if `calls`
- * is `null`.
+ * Updates the progress bar regularly. The bar shows the number of calls, or the elapsed time if the
+ * argument `calls` is `null`.
  */
 function keepUpdating(progress: Progress, calls: (() => number) | null): NodeJS.Timeout {
   const began = performance.now()

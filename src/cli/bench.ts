@@ -58,7 +58,7 @@ export class Bench {
   readonly #histograms = { all: createHistogram(), get: createHistogram(), set: createHistogram() }
   readonly #errors = new Map<string, number>()
   #begun = 0
-  /** The first failure, for the exit code. */
+  /** The error of the first failed call, which determines the exit code. */
   firstError: unknown = null
 
   /** `clients` must not be empty. */

@@ -1,7 +1,9 @@
 /**
- * Commands for keys: `get`, `set`, `delete`, `incr`, `ttl`, `expire`, `search` and `keys`. `store`,
- * `read` and `delete --key` are compatible with an older command line: `store` and `delete` print
- * nothing, `read` prints the value, and a missing key causes a fixed error message.
+ * Commands for keys: `get`, `set`, `delete`, `incr`, `ttl`, `expire`, `search` and `keys`.
+ *
+ * The forms `store`, `read` and `delete --key` exist for compatibility with an older command line.
+ * In these forms, `store` and `delete` print nothing, `read` prints the value, and a missing key
+ * causes a fixed error message.
  */
 import { buffer } from 'node:stream/consumers'
 import type { Value } from '../client/index.ts'

@@ -41,7 +41,7 @@ interface CommonOptions {
   readonly json?: true
 }
 
-/** The program to which commands are added, and the exit code that they set. */
+/** The commander program to which the commands are added, and the exit code that a command sets. */
 export interface Shell {
   readonly program: Command
   readonly terminal: Terminal
@@ -122,8 +122,8 @@ export function acknowledged({ ack }: AckOptions): ClientOptions {
 }
 
 /**
- * Returns an action that opens a client, runs `body` and closes the client. `own` derives further
- * client options from the options of the command.
+ * Returns a commander action that opens a client, runs `body` and closes the client. The function
+ * `own` derives further client options from the command's own options.
  */
 export function withClient<Options>(
   shell: Shell,

@@ -9,8 +9,9 @@ import { clientCommand, type Session, type Shell, withClient } from './session.t
 import { table } from './table.ts'
 
 /**
- * The command asks for the report up to `RETRIES` more times, `RETRY_MS` apart, until the members
- * have scanned all their keys. If they have not finished by then, it prints their estimate.
+ * Members scan their keys in the background for the report. Until all have finished, the command
+ * asks for the report again, at most `RETRIES` times and `RETRY_MS` apart. If they have still not
+ * finished, it prints their estimate.
  */
 const RETRIES = 10
 const RETRY_MS = 500

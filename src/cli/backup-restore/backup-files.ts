@@ -30,7 +30,7 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
     // permissions, and would follow a symbolic link.
     await rm(partial, { force: true })
     const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
-    // Buffer only one page at a time, because the lines of a page may have many megabytes.
+    // Buffer only one page of the export at a time, because a page may have many megabytes.
     await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
     await rename(partial, path)
   } catch (error) {
@@ -60,7 +60,7 @@ export async function writeToFolder(
   for (const each of [...exportsIn(names).slice(keep()), ...interrupted]) await rm(join(folder, each))
 }
 
-/** Returns the names that belong to backups, newest first. */
+/** Returns the file names among `names` that are names of backups, newest first. */
 function exportsIn(names: readonly string[]): string[] {
   return names
     .filter((name) => NAME.test(name))
@@ -115,8 +115,8 @@ export async function peek(
 
 async function* through(chunks: AsyncIterable<Buffer>, decompressor: Duplex): AsyncGenerator<Buffer, void, undefined> {
   const done = pipeline(Readable.from(chunks), decompressor)
-  // The rejection can be ignored here, because reading the decompressor below throws the same
-  // error.
+  // Ignore a rejection of the pipeline here, because reading from the decompressor below throws the
+  // same error.
   done.catch(() => {})
   try {
     yield* decompressor

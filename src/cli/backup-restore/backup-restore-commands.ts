@@ -53,7 +53,8 @@ async function exportAll({
     exported = entries
     progress.update(done)
   })
-  // Older backups are deleted only if this one is complete.
+  // Returns how many backups to keep. If the new backup has left out any data, all older backups
+  // are kept.
   const keep = (): number => (losses.count === 0 ? (options.keep ?? Infinity) : Infinity)
   try {
     if (inFolder) await writeToFolder(file, keep, Date.now(), lines)

@@ -1,6 +1,6 @@
 /**
  * Backup (`jackdaw export`): reads all entries of all databases. Jackdaw returns them slot by slot,
- * so that changes of several keys in one slot are exported completely or not at all. A slot may be
+ * so a transaction on several keys of one slot is exported completely or not at all. A slot may be
  * read twice while members change, which does no harm at the import.
  *
  * `foreign-export.ts` reads Redis and Valkey.
@@ -64,15 +64,15 @@ async function* readSlots(client: JackdawClient, first: SlotPage): AsyncGenerato
 }
 
 /**
- * One entry in a reply of EXPORT: database, key, kind, value, expiry and tags. A large value
- * arrives in parts. The earlier parts precede the entry in the replies, and the entry holds only
- * the last part.
+ * One entry in a reply of EXPORT: database, key, kind, value, expiry and tags. A large value is
+ * split into parts. All parts but the last are sent as plain strings before the entry, and the
+ * entry's value is the last part.
  */
 type ExportedEntry = [number, Buffer, Buffer, Buffer, number, ...Buffer[]]
 
 /**
- * Reads one page of EXPORT, which may take several replies. If the member no longer has the rest of
- * the page, as after a failover, the whole page is read again.
+ * Reads one page of EXPORT. A page may be spread over several replies. If the member no longer has
+ * the rest of the page, for example after a failover, the whole page is read again.
  */
 function readPage(client: JackdawClient, from: string): Promise<SlotPage> {
   return withRetries(async () => {

@@ -7,7 +7,7 @@ import { UsageError } from '../exit-code.ts'
 
 export interface Line {
   readonly text: string
-  /** Counted from 1. */
+  /** The line number, counted from 1. */
   readonly number: number
 }
 

@@ -5,12 +5,12 @@
  *
  * A JSON value has `"kind": "json"`, and its text is the value. So numbers with many digits are not
  * rounded. A value of another type has `"kind": "dump"`: it is what DUMP returned, for RESTORE.
- * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
- * A string or a JSON value can have an array of `"tags"`.
+ * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`. A
+ * string or a JSON value can have an array of `"tags"`.
  *
  * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`. A
- * file with the first mark but not the last one is from an interrupted export. Files of other
- * programs may omit both marks.
+ * file with the begin line but without the end line is from an interrupted export. Files of other
+ * programs may omit both lines.
  */
 import { refusalOfTags } from '../../model/tags.ts'
 import { fromJsonBytes, toJsonBytes } from '../json-bytes.ts'

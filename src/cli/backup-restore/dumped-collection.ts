@@ -17,7 +17,8 @@ import type { DumpEntry } from './dump-line.ts'
 /** The command arguments that add one item, such as a field and its value. */
 type Words = readonly (Buffer | string)[]
 /**
- * One item of a collection, or null for a field of a hash that has its own expiry and is left out.
+ * One item of a collection. `null` stands for a hash field that is left out because it has its own
+ * expiry.
  */
 type Item = Words | null
 type ReadItems = (reader: ByteReader) => Iterable<Item>
@@ -27,8 +28,8 @@ const FOOTER_BYTES = 10
 const CHECKSUM_BYTES = 8
 const PLAIN_NODE = 1
 /**
- * Limits for one command. The server executes a command without interruption, so a larger one would
- * delay other clients.
+ * Limits for the size and the number of the items that are added with one command. The server
+ * executes a command without interruption, so a larger command would delay other clients.
  */
 const BYTES_AT_A_TIME = 128 * 1024
 const ITEMS_AT_A_TIME = 1000
@@ -43,9 +44,10 @@ function counted(read: ReadItems): ReadItems {
 }
 
 /**
- * Like `counted`, but yields the items in random order. A dump lists the elements of sets and
- * hashes sorted by their hash values. Inserting them in sorted order would leave all leaves of the
- * server's tree half full, and the collection would need 40 % more memory.
+ * Returns a reader that reads a count and then that many items, and yields the items in random
+ * order. A dump lists the elements of sets and hashes sorted by their hash values. The server keeps
+ * the elements in a tree with the same order. Inserting them sorted would leave all its leaves half
+ * full, and the collection would need 40 % more memory.
  */
 function shuffled(read: (reader: ByteReader) => readonly Item[]): ReadItems {
   return function* (reader) {
@@ -215,8 +217,8 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
   for (const group of end.groups) yield* groupCommands(key, group)
   for (const id of placeholders) yield ['XDEL', key, id]
   // Redis before 7.0 rejects the XSETID arguments ENTRIESADDED and MAXDELETEDID. So they are sent
-  // only if the dumped consumer groups have read counters, which shows that the source was 7.0 or
-  // later.
+  // only if the dump is evidently from 7.0 or later, because a consumer group in it has an
+  // `entriesRead` counter.
   const hasCounters = end.groups.some(({ entriesRead }) => entriesRead !== null)
   const counters = ['ENTRIESADDED', String(end.entriesAdded), 'MAXDELETEDID', formatStreamId(end.maxDeletedId)]
   yield ['XSETID', key, formatStreamId(end.lastId), ...(hasCounters ? counters : [])]
@@ -258,8 +260,8 @@ async function sendPart(
   { key, expiresAtMs }: DumpEntry,
   commands: readonly (readonly Argument[])[],
 ): Promise<void> {
-  // The expiry is sent with each part, so that an interrupted import leaves no key without its
-  // expiry.
+  // Set the key's expiry with each part of the collection, so that an interrupted import leaves no
+  // key without its expiry.
   const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', key, expiresAtMs]]
   const replies = await client.pipeline([...commands, ...expiry])
   const refusal = replies.find((reply) => reply instanceof ServerError)

@@ -1,10 +1,10 @@
 /**
- * Evictions during an import. A full server acknowledges each write and evicts other entries for
- * it, so only its counters show that entries are gone.
+ * Counts the evictions during an import. A full server acknowledges each write and evicts other
+ * entries to store it, so only its eviction counter shows that entries are gone.
  *
- * CLUSTER EVICTIONS has the counters of all members. Without that command or its permission, INFO
- * has the counter of one server. Without both, nothing is counted. The counters also include the
- * evictions that other clients cause meanwhile.
+ * The counters of all members are read with CLUSTER EVICTIONS. If that command is missing or not
+ * permitted, the counter of one server is read with INFO. If neither works, nothing is counted. The
+ * counters also include the evictions that other clients cause meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type JackdawClient, JackdawError, ServerError } from '../../client/index.ts'
@@ -17,7 +17,7 @@ interface Reading {
    * counts from 0.
    */
   readonly counts: ReadonlyMap<string, number>
-  /** True if the cluster may have members that `counts` lacks. */
+  /** True if the cluster may have further members whose eviction counters could not be read. */
   readonly isPartial: boolean
 }
 
@@ -58,8 +58,9 @@ export class Evictions {
   }
 
   /**
-   * Waits until the evictions caused by the last writes are over. Returns a loss that reports all
-   * evictions during the import, or `null` if there were none.
+   * Waits until the evictions that the import's last writes have caused are over. Returns a `Loss`
+   * (a message for the user) with the number of evictions during the import, or `null` if there
+   * were none.
    */
   async settle(): Promise<Loss | null> {
     await this.#update()
@@ -90,8 +91,9 @@ export class Evictions {
 }
 
 /**
- * Reads the eviction counters, with retries. Returns `null` if the client throws an error. Such an
- * error is not reported here, because the import reports it if it is affected too.
+ * Reads the eviction counters, with retries. Returns `null` if the client throws an error. The
+ * error is not reported here: if the same problem affects the import's writes, the import reports
+ * it.
  */
 async function attempt(read: Read, client: JackdawClient): Promise<Reading | null> {
   const unknown = (error: unknown): null => {

@@ -82,8 +82,8 @@ async function readPrimaries(client: JackdawClient): Promise<{ address: string; 
 }
 
 async function reportFunctions(client: JackdawClient, onLoss: OnLoss): Promise<void> {
-  // An error reply is ignored: the server does not support functions, or this user may not list
-  // them.
+  // An error reply is ignored, because it only means that the server does not support functions, or
+  // that this user may not list them.
   const [libraries] = await client.pipeline([['FUNCTION', 'LIST']], { idempotent: true })
   for (const library of Array.isArray(libraries) ? libraries : [])
     onLoss({ reason: `the library of functions ${(library as Reply[])[1]} is not exported` })

@@ -1,6 +1,6 @@
 /**
- * Losses: the data that a backup or a restore leaves out. Each loss is printed at once and only
- * counted, so that memory does not grow with their number.
+ * Losses: the data that a backup or a restore leaves out. Each loss is printed at once, and only
+ * the number of losses is kept, so that memory use does not grow with them.
  */
 import { EXIT, type ExitCode } from '../exit-code.ts'
 import { toJsonBytes } from '../json-bytes.ts'

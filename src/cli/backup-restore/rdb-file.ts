@@ -63,7 +63,10 @@ const NO_CHECKSUM = Buffer.alloc(8)
 const MAX_VALUE_BYTES = 512 * 1024 * 1024
 /** An upper bound for the size of an encoded length, or of the header of a string. */
 const MAX_HEAD_BYTES = 20
-/** A file from diskless replication ends with a mark of this many hexadecimal digits. */
+/**
+ * An RDB file from diskless replication is followed by an end marker of this many hexadecimal
+ * digits.
+ */
 const END_MARK_BYTES = 40
 const INITIAL_BYTES = 4 * 1024 * 1024
 
@@ -283,8 +286,8 @@ class RdbFile {
 }
 
 /**
- * Reads a file sequentially. All bytes since the last call of `mark` stay in one buffer, so that a
- * whole value can be returned.
+ * Reads a file sequentially. The caller can mark the start of a value with `mark`. All bytes from
+ * there on stay in one buffer, so that the whole value can be returned.
  */
 class Input {
   readonly #chunks: AsyncIterator<Buffer>
@@ -305,7 +308,7 @@ class Input {
     this.#chunks = chunks[Symbol.asyncIterator]()
   }
 
-  /** Begins the part that `marked` returns. */
+  /** Marks the current position. `marked` later returns the bytes that were read from here on. */
   mark(): void {
     this.#mark = this.#at
   }

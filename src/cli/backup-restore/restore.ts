@@ -40,7 +40,7 @@ export interface ImportTarget {
   readonly onBatch: () => void
 }
 
-/** The result of storing one entry. `loss` describes what was left out. */
+/** The result of storing one entry. The field `loss` describes any data that was left out. */
 interface Outcome {
   readonly isStored: boolean
   readonly asText?: boolean
@@ -122,8 +122,8 @@ async function importEntry(entry: DumpEntry, { clientOf, counts, nowMs, onLoss }
 }
 
 /**
- * Turns an error that concerns only one entry into a loss. Rethrows any other error, which ends the
- * import.
+ * If an error concerns only one entry, returns a result that reports this entry as not stored.
+ * Rethrows any other error, which ends the import.
  */
 function refusal(error: unknown): Outcome {
   if (error instanceof MalformedError)
