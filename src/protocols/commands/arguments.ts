@@ -10,7 +10,10 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 /** The maximum number of arguments of one command. */
 export const MAX_ARGUMENTS = 1024 * 1024
 
-/** The position of the payload in RESTORE, the only argument that may be longer than a value. */
+/**
+ * The index of the payload argument of RESTORE. It is the only argument of any command that may
+ * exceed the size limit for values.
+ */
 export const PAYLOAD_AT = 3
 
 const INITIAL_CAPACITY = 8
@@ -110,8 +113,8 @@ export class Arguments {
   }
 
   /**
-   * Adjusts the offsets after the parser has copied the command to another buffer, `distance` bytes
-   * closer to the start.
+   * Adjusts the argument offsets after the parser has copied the command into `buffer`. In the new
+   * buffer, the command starts at an offset that is lower by `distance` bytes.
    */
   rebase(buffer: Buffer, distance: number): void {
     this.buffer = buffer

@@ -18,8 +18,8 @@ export class ClientPause {
   }
 
   /**
-   * Starts a pause of CLIENT PAUSE. If one is already in effect, the later end time and the
-   * stricter mode of the two apply, as in Redis.
+   * Starts the pause that CLIENT PAUSE has requested. If a pause is already in effect, the two are
+   * merged as in Redis: the later end time and the stricter mode win.
    */
   begin(pause: Pause): void {
     const running = this.#current ?? pause

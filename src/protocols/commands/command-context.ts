@@ -9,8 +9,9 @@ import type { RespServerState } from './session/session.ts'
 export interface CommandContext extends DispatcherContext {
   readonly server: RespServerState
   /**
-   * The HTTP clients whose command is held back by CLIENT PAUSE or by slow subscribers. When the
-   * wait ends, each client is removed from the set and its `proceed` is called.
+   * The HTTP clients whose next command must wait, either because of CLIENT PAUSE or because the
+   * subscribers of a stopping member are still reconnecting. When the wait ends, each client's
+   * `proceed` method is called and the set is emptied.
    */
   readonly paused: Set<Pick<Output, 'proceed'>>
 }

@@ -32,9 +32,10 @@ interface Configurable {
 }
 
 /**
- * Returns the CONFIG parameters of the RESP server, followed by `settings`, which belong to the
- * rest of the member. `notify-keyspace-events` is only read and validated here: `KeyspaceEvents`
- * sets it, because that involves the other members.
+ * Returns all parameters of CONFIG GET and CONFIG SET: first those of the RESP server, then those
+ * in `settings`, which belong to other parts of the member. The parameter `notify-keyspace-events`
+ * can only be read and validated through the result. The class `KeyspaceEvents` sets it, because
+ * the new value must reach all members.
  */
 export function configParameters(
   { limits, trace, tracking, events, cluster }: Configurable,

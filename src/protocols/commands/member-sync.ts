@@ -1,7 +1,7 @@
 /**
- * Member sync: runs an exchange once with each other member, for state that all members keep in
- * memory, such as a setting. So the state reaches a member that joins, restarts or returns from a
- * partition, and outlives a rolling update. A failed exchange is repeated by the next `run`.
+ * Member sync: exchanges a piece of in-memory state, such as a setting, once with each other
+ * member. In this way the state reaches a member that joins, restarts or returns from a partition,
+ * and it survives a rolling update. If an exchange fails, the next call of `run` repeats it.
  */
 import type { Cache } from '../../cache/cache.ts'
 

@@ -1,12 +1,13 @@
 /**
  * ReplyWriter: writes RESP2 or RESP3 replies into one reused buffer.
  *
- * A full buffer goes to the sink. If the sink cannot finish with it at once, the sink keeps it and
- * the writer allocates a new one. A value longer than the buffer gets one from the buffer pool. So
- * a reply costs one copy of its bytes and, while the client reads, no allocation.
+ * When the buffer is full, it is passed to a sink, usually the connection. If the sink cannot send
+ * the bytes at once, it keeps the buffer, and the writer allocates a new one. For a value that does
+ * not fit, the writer takes a larger buffer from the buffer pool. So a reply costs one copy of its
+ * bytes, and no allocation as long as the client keeps reading.
  *
- * RESP3 types that RESP2 lacks (maps, sets, doubles, ...) are written as arrays and bulk strings to
- * RESP2 clients: `protocol` decides.
+ * RESP3 types that RESP2 lacks (maps, sets, doubles, ...) are written as arrays and bulk strings if
+ * the writer's `protocol` is 2.
  */
 import { buffers } from '../../lib/buffer-pool.ts'
 
@@ -55,8 +56,9 @@ const COPY_BYTES = 32
 /** The space to reserve for a line with a number: a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
 /**
- * `adopt` copies up to this many bytes. No writer owns a larger buffer, so a larger one comes from
- * the buffer pool and can be passed on without a copy.
+ * The method `adopt` copies another writer's buffer if it has up to this many bytes. A larger
+ * buffer always comes from the buffer pool and is not that writer's own, so `adopt` can pass it on
+ * without a copy.
  */
 const MAX_COPIED_BYTES = 64 * 1024
 const MAX_ERROR_BYTES = 4096
@@ -64,7 +66,10 @@ const MAX_ERROR_BYTES = 4096
 export class ReplyWriter {
   protocol: Protocol = 2
   #ownSlab: Buffer
-  /** The buffer in use: `#ownSlab`, or a larger one from the buffer pool. */
+  /**
+   * The buffer into which replies are currently written: the writer's own buffer (`#ownSlab`), or a
+   * larger one that is borrowed from the buffer pool.
+   */
   #slab: Buffer
   #at = 0
   #sink: ReplySink
@@ -161,7 +166,7 @@ export class ReplyWriter {
     this.#lineEnd()
   }
 
-  /** Bulk string `bytes[start, end)`. */
+  /** Writes `bytes[start, end)` as a bulk string. */
   bulk(bytes: Buffer, start: number = 0, end: number = bytes.length): void {
     const length = end - start
     this.#reserve(length + NUMBER_BYTES + 2)
@@ -170,7 +175,7 @@ export class ReplyWriter {
     this.#lineEnd()
   }
 
-  /** Bulk string in UTF-8. */
+  /** Writes `text` as a bulk string in UTF-8. */
   text(text: string): void {
     const length = Buffer.byteLength(text)
     this.#reserve(length + NUMBER_BYTES + 2)
@@ -191,12 +196,15 @@ export class ReplyWriter {
     else this.#minusOne(STAR)
   }
 
-  /** Header of an array. `count` replies follow. */
+  /** Writes the header of an array. The caller must then write `count` elements. */
   array(count: number): void {
     this.#header(STAR, count)
   }
 
-  /** Header of a map. `pairs` keys follow, each with its value. */
+  /**
+   * Writes the header of a map. The caller must then write `pairs` keys, each followed by its
+   * value.
+   */
   map(pairs: number): void {
     if (this.protocol === 3) this.#header(PERCENT, pairs)
     else this.#header(STAR, pairs * 2)
@@ -206,7 +214,7 @@ export class ReplyWriter {
     this.#header(this.protocol === 3 ? TILDE : STAR, count)
   }
 
-  /** Header of a push message, such as a Pub/Sub message. */
+  /** Writes the header of a push message, such as a Pub/Sub message. */
   push(count: number): void {
     this.#header(this.protocol === 3 ? GREATER : STAR, count)
   }
@@ -222,7 +230,7 @@ export class ReplyWriter {
     else this.integer(value ? 1 : 0)
   }
 
-  /** Verbatim string. `format` has three letters: `txt` or `mkd`. */
+  /** Writes a RESP3 verbatim string. `format` is its three-letter format, `txt` or `mkd`. */
   verbatim(format: string, text: string): void {
     if (this.protocol !== 3) {
       this.text(text)

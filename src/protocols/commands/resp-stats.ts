@@ -1,12 +1,16 @@
 /**
- * Statistics of the RESP server, for INFO and metrics. Fields that end in `Total` count since the start.
+ * Statistics of the RESP server, for INFO and metrics. Fields that end in `Total` count since the
+ * server started.
  */
 export interface RespStats {
   readonly connections: number
   readonly subscribers: number
   readonly acceptedTotal: number
   readonly rejectedTotal: number
-  /** Calls by command name, `client|kill` for a subcommand. Commands without calls are absent. */
+  /**
+   * The number of calls, by command name. A subcommand has a name such as `client|kill`. Commands
+   * that were never called are left out.
+   */
   readonly commandsTotal: Readonly<Record<string, number>>
   readonly bytesInTotal: number
   readonly bytesOutTotal: number

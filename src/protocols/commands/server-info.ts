@@ -51,7 +51,10 @@ export interface ServerFacts {
    * from the current counters. The Prometheus metrics are never reset.
    */
   readonly reset: RespStats | null
-  /** The sections of the other parts of the member at that time. */
+  /**
+   * The INFO sections that came from other parts of the member at the time of the last CONFIG
+   * RESETSTAT.
+   */
   readonly othersAtReset: readonly InfoSection[]
 }
 
@@ -96,16 +99,19 @@ const ORDER = [
 ]
 
 /**
- * Returns all INFO sections in the order of Redis: those of the RESP server, merged with `others`
- * from the rest of the member. If both have the same field, a descriptive field comes from
- * `others`, and a counter comes from the RESP server.
+ * Returns all INFO sections in the order of Redis. The sections of the RESP server are merged with
+ * `others`, the sections from the rest of the member. If both have the same field, the value of the
+ * RESP server wins for counters, and that of `others` wins for all other fields.
  */
 export function infoSections(facts: ServerFacts, others: readonly InfoSection[]): readonly InfoSection[] {
   const merged = mergeSections(describe(facts), others, statsSince(facts.othersAtReset, others), counted(facts))
   return [...merged].sort((a, b) => rank(a) - rank(b))
 }
 
-/** Returns the section Stats, whose fields are all counters, without the counts of `before`. */
+/**
+ * Returns the INFO section Stats with the counters since the last CONFIG RESETSTAT: each counter in
+ * `now`, minus its value in `before`.
+ */
 function statsSince(before: readonly InfoSection[], now: readonly InfoSection[]): readonly InfoSection[] {
   const name = 'Stats'
   const fieldsOf = (sections: readonly InfoSection[]): InfoSection['fields'] =>

@@ -2,7 +2,7 @@
  * Atomic commands: executes commands together and without interruption, as one atomic request of
  * the cache. This is needed for commands whose operations depend on earlier results, such as LMOVE,
  * and for transactions with such a command or a script. If all keys are in one slot, the commands
- * travel to its primary:
+ * are sent to the primary of that slot, in this wire format:
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x command
@@ -30,19 +30,22 @@ import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../
 import { CommandReply } from './command-reply.ts'
 import { isLong, LongCommand } from './long-command.ts'
 
-/** The first byte of a request with commands. A request with a single script begins with 0 or 1. */
+/**
+ * The first byte of an atomic request between members tells its type. This value marks a list of
+ * commands, whereas 0 and 1 mark a single script.
+ */
 export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
 const FAILED = 2
 /**
- * The replies of an atomic request have a common size limit. This many bytes of the limit are
- * reserved for each command, so that at least its error reply fits.
+ * All replies of one atomic request (such as a transaction) share a size limit. This many bytes of
+ * that limit are set aside for each command, so that there is always space for its error reply.
  */
 const SHORT_REPLY_BYTES = 256
 /**
- * A script starts only if the replies of its atomic request may still grow by this many bytes. The
- * script's memory limit keeps it from returning more than that, so items that it pops from a
- * collection always fit into its reply and are not lost.
+ * All replies of one atomic request (such as a transaction) share a size limit. A script starts
+ * only if this many bytes of that limit are still free. Lua's memory limit keeps a script from
+ * returning more than this, so its reply always fits, and items that it has popped are never lost.
  */
 const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
@@ -61,9 +64,9 @@ export interface AtomicCall {
   readonly commands: readonly UnitCommand[]
   readonly watches: readonly Watch[]
   /**
-   * If set, the request goes to the primary of this key (with its database prefix), whatever keys
-   * the commands have. The caller must ensure that all those keys have that primary, because their
-   * slots are not locked.
+   * An optional routing key, including its database prefix. If it is set, the request goes to the
+   * primary of this key, regardless of the keys of the commands. The caller must ensure that the
+   * commands' keys have the same primary, because their slots are not locked.
    */
   readonly route?: Buffer
 }
@@ -74,9 +77,9 @@ export interface AtomicCall {
 export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
 
 /**
- * One command of an atomic request. If another member sent the request, `command` is missing, and
- * the command's name in `args` is looked up at execution, where an unknown name can get an error
- * reply.
+ * One command of an atomic request. If the request came from another member, the field `command` is
+ * missing. The command is then looked up by its name in `args` when it is executed, so that an
+ * unknown name results in an ordinary error reply.
  */
 interface Step extends Pick<UnitCommand, 'args' | 'database'> {
   readonly command?: ResolvedCommand
@@ -89,7 +92,10 @@ interface Request {
   readonly watches: readonly Watch[]
 }
 
-/** One reply for each command, or a status code if there are no replies. */
+/**
+ * The result of an atomic request: one reply for each command, or a status code if a watched key
+ * has changed or an exception occurred.
+ */
 type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
 
 /**
@@ -167,9 +173,9 @@ export class AtomicCommands {
   }
 
   /**
-   * Calls `execute`, and logs an exception and returns `FAILED` instead of throwing. An exception
-   * must not propagate into the cache, which may hold slot locks. A result can also be sent to a
-   * client that is connected to another member.
+   * Calls `execute`. If it throws, logs the exception and returns `FAILED`. The exception must not
+   * propagate into the cache, because the cache may be holding slot locks. A status code can also
+   * be sent on to a client that is connected to another member, which an exception cannot.
    */
   #guarded(execute: () => Result): Result {
     try {
@@ -190,8 +196,8 @@ export class AtomicCommands {
       let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
-        // Limit the result size of writes only. A read may need a large intermediate result even
-        // though the command's reply is small.
+        // Cap the size of an operation's result only if the operation writes. Reads are not capped,
+        // because a command may read a large intermediate result and still have a small reply.
         if (operationRow(operation.code)?.writes)
           operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
         const outcome = unit.execute(operation)
@@ -243,9 +249,9 @@ function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffe
 }
 
 /**
- * Returns the keys that a command needs locked, with their database prefix. They include the target
- * of MOVE or COPY in another database. A script without keys gets an empty key, which routes it to
- * the slot of its database.
+ * Returns the keys that must be locked for a command, each with its database prefix. For MOVE and
+ * COPY, the list includes the destination key in the other database. For a script without keys, it
+ * holds one empty key, which routes the script to the slot of its database.
  */
 export function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
@@ -306,8 +312,8 @@ export function executeCommand(
     for (let i = 0, bytes = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
-      // Aborting the command here cannot hide a write from the client, because only read commands
-      // have results this large.
+      // Fail the command if its results exceed the size limit. The error cannot hide a completed
+      // write from the client, because only read commands have results that large.
       bytes += outcomeBytes(outcome)
       if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
       outcomes[i] = outcome

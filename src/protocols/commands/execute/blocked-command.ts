@@ -1,6 +1,7 @@
 /**
- * Blocked command: a command such as BLPOP that waits for data. It is attempted again after each
- * change of its keys, until its reply is not null, it times out, or it is ended.
+ * Blocked command: a command such as BLPOP that waits for data. The command is attempted again
+ * after each change of its keys, until it has a non-null reply, times out, or is ended by CLIENT
+ * UNBLOCK or a disconnect.
  */
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { Timer } from '../../../lib/clock.ts'
@@ -14,7 +15,10 @@ import { keyAfter } from '../table/key-positions.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
-/** Delay before the next attempt if a slot could not be locked. */
+/**
+ * If an attempt of a blocked command fails because a slot could not be locked, the command is
+ * attempted again after this delay.
+ */
 const RETRY_MS = 100
 /**
  * A blocking command with keys in several slots, such as BLPOP, is split into one request for each
@@ -29,8 +33,9 @@ export interface BlockedCommandContext {
 }
 
 /**
- * Why a wait ends without data. `timeout` replies null, `error` replies with the error of CLIENT
- * UNBLOCK, and `closed` sends no reply, because the connection closes.
+ * The ways in which a blocked command can end without data. After `timeout`, the client gets a null
+ * reply. After `error`, it gets the error of CLIENT UNBLOCK. After `closed`, it gets nothing,
+ * because its connection is closing.
  */
 export type WaitEnd = 'timeout' | 'error' | 'closed'
 
@@ -71,8 +76,8 @@ export class BlockedCommand {
           resolve('done')
           this.#done(...result)
         }
-        // If the attempt throws, reject its promise. Otherwise the other clients that are blocked
-        // on the same keys would wait for this attempt forever.
+        // If this attempt of the blocked command throws, reject the attempt's promise. Otherwise
+        // the other clients that are blocked on the same keys would wait forever for their turn.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
           session.control.room?.release()
@@ -98,9 +103,9 @@ export class BlockedCommand {
             return
           }
           parts = partsOf(fixed, keys)
-          // If a pop finds nothing, the other blocked clients would find nothing either, so they
-          // need no attempt. Readers such as XREAD wait for different entries, so each reader needs
-          // its own attempt.
+          // This attempt found no data. If the command is a pop, the key is empty, so the other
+          // clients that are blocked on it need not try. If it is a read such as XREAD, the others
+          // must still try, because each reader may wait for different entries.
           tryNext(command.writes ? 'nothing' : 'unfit')
         }
         pinned.then(begin).catch(reject)
@@ -128,9 +133,9 @@ export class BlockedCommand {
   }
 
   /**
-   * Ends the wait of the blocked command. If an attempt is in progress and succeeds, the client
-   * gets that reply instead, because the attempt may have popped an item that would otherwise be
-   * lost.
+   * Ends the wait of the blocked command. If an attempt to execute the command is still in progress
+   * and succeeds, the client gets the reply of that attempt instead of a null or an error.
+   * Otherwise an item that the attempt has popped would be lost.
    */
   end(how: WaitEnd, succeedsAtLast?: () => Promise<boolean>): void {
     if (this.#ended) return

@@ -1,6 +1,6 @@
 /**
- * BufferedReply: a reply that cannot be sent yet, because earlier replies are missing or because it
- * is not complete. Reusable after `moveTo`.
+ * BufferedReply: holds a reply that cannot be sent yet, because the client's earlier commands are
+ * still unanswered or because the reply is not complete. The object can be reused after `moveTo`.
  */
 import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from '../reply-writer.ts'
 
@@ -49,5 +49,5 @@ export class BufferedReply implements ReplySink {
   }
 }
 
-/** Discards replies, for example after CLIENT REPLY OFF. */
+/** A sink that discards all replies, for example after CLIENT REPLY OFF. */
 export const NOWHERE: ReplySink = { take: () => true }

@@ -8,8 +8,8 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 export interface CommandBatch extends OperationBatch {
   commandOf(i: number): ResolvedCommand
   /**
-   * Returns operation `i` of the batch to the caller, and stores `operation` in its place for the
-   * batch to reuse.
+   * Takes the `Operation` object at index `i` out of the batch and returns it. The batch gets
+   * `operation` as a replacement, to reuse for later commands.
    */
   exchange(i: number, operation: Operation): Operation
 }

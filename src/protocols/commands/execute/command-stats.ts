@@ -2,9 +2,9 @@
  * CommandStats: counts the calls of each command and measures their duration, cheaply enough to be
  * always on.
  *
- * The clock is read before and after the commands of one read from a socket, which share the time
- * equally. So commands are measured one by one unless the client pipelines. A command whose reply
- * comes later is measured by itself.
+ * All commands that arrive in one socket read are timed together, and the elapsed time is divided
+ * equally among them. So a command is timed individually unless the client pipelines. A command
+ * that completes asynchronously is always timed individually.
  */
 import type { Clock } from '../../../lib/clock.ts'
 import type { CommandTimes } from '../session/session.ts'
@@ -25,14 +25,14 @@ export class CommandStats {
   readonly #commands: readonly ResolvedCommand[]
   readonly #calls: Float64Array
   /**
-   * The call counts by command at the time of the last `reset`. They are subtracted to get the
-   * calls since then.
+   * The call count of each command at the time of the last `reset`. Subtracting it from the current
+   * count gives the number of calls since that reset.
    */
   #callsBefore: Float64Array
   readonly #seconds: Float64Array
   /** The duration histograms: `BUCKETS` counters for each command ID. */
   readonly #buckets: Float64Array
-  /** Number of calls since `begin`, by command ID. */
+  /** The number of calls in the group of commands that is currently being timed, by command ID. */
   readonly #pendingCalls: Uint32Array
   readonly #pendingIds: number[] = []
   #pendingTotal = 0
@@ -40,8 +40,9 @@ export class CommandStats {
   /** The time at which the current measurement began, by `Clock.now`. */
   startedMs = 0
   /**
-   * Number of calls that `countLate` has collected and not reported yet. They all have the same
-   * command, start time and end time.
+   * The number of asynchronously completed calls whose durations have not been added to the
+   * statistics yet. They all have the same command, start time and end time, so they can be added
+   * in one step.
    */
   #deferredCalls = 0
   #deferredId = 0
@@ -72,8 +73,8 @@ export class CommandStats {
   }
 
   /**
-   * Counts a call of command `id` that completes within the current measurement, that is, before
-   * `end` is called.
+   * Counts a call of the command `id` that completes synchronously, between `begin` and `end`. It
+   * gets an equal share of the time between these two.
    */
   count(id: number): void {
     this.countMany(id, 1)
@@ -90,9 +91,9 @@ export class CommandStats {
   }
 
   /**
-   * Counts a call that completed asynchronously, after its measurement had ended, and returns its
-   * duration in ms since `startedMs`. The duration is added to the statistics by the next `begin`
-   * or `reportLate`.
+   * Counts a call of the command `id` that has completed asynchronously, and returns its duration:
+   * the ms since `startedMs`. The duration enters the statistics only at the next `begin` or
+   * `reportLate`.
    */
   countLate(id: number, startedMs: number): number {
     this.#calls[id] = (this.#calls[id] as number) + 1
@@ -119,7 +120,10 @@ export class CommandStats {
     this.#pendingTotal = 0
   }
 
-  /** Reports the durations that `countLate` has collected. */
+  /**
+   * Adds the durations of asynchronously completed calls, which `countLate` has collected, to the
+   * statistics.
+   */
   reportLate(): void {
     if (this.#deferredCalls === 0) return
     this.#record(this.#deferredId, (this.#deferredEndedMs - this.#deferredStartedMs) / 1000, this.#deferredCalls)

@@ -1,9 +1,10 @@
 /**
  * Dispatcher: executes the commands of one client in order.
  *
- * A command that consists of one operation goes to the pipeline at once, unless the connection is
- * in a special state such as MULTI. Any other command waits until no command is in progress, and
- * the next one waits for its reply. So such commands can read and change any state.
+ * A command that consists of a single cache operation, such as GET, is passed to the `Pipeline` at
+ * once, unless the connection is in a special state such as MULTI. Every other command runs alone:
+ * it waits until the client's earlier commands have finished, and later commands wait for its
+ * reply. A command that runs alone can therefore read and change any state of the connection.
  *
  * `admission.ts` decides whether a client may send a command. `MultiQueue` holds the commands
  * between MULTI and EXEC.
@@ -47,7 +48,10 @@ import { type Queued, TransactionExecutor } from './transaction.ts'
 
 export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
-  /** The batch for MGET and MSET. All clients share it, because it is used within one call. */
+  /**
+   * The helper that executes the keys of MGET and MSET in bulk. All clients can share one instance,
+   * because it is filled and emptied synchronously.
+   */
   readonly keyBatch: KeyBatch
   /**
    * The memory limit for the queued commands of one transaction, in bytes. Each command is charged
@@ -72,8 +76,8 @@ export interface DispatcherContext extends PipelineContext {
 }
 
 /**
- * The dispatcher stops starting the commands of a batch after a reply of this many bytes, so that
- * the connection can check whether it must yield to the event loop.
+ * While the dispatcher starts the commands of a batch, it stops after any reply of at least this
+ * many bytes. The connection then gets a chance to check whether it must yield to the event loop.
  */
 const LONG_BYTES = 4096
 
@@ -93,7 +97,10 @@ export class Dispatcher {
    * single operation do not use this field, because the pipeline orders their replies.
    */
   #deferred: DeferredReply | null = null
-  /** Bytes of the arguments that the deferred command keeps in memory. */
+  /**
+   * The size, in bytes, of the arguments that stay in memory while the current command completes
+   * asynchronously.
+   */
   #deferredBytes = 0
   /**
    * The command in progress, for the slow log and the latency monitor. `null` for a command with a
@@ -104,9 +111,9 @@ export class Dispatcher {
   /** The keys that the command in progress reads, if the client tracks them (CLIENT TRACKING). */
   #read: TrackedRead | null = null
   /**
-   * True if commands with a single operation may skip the admission checks: the client is logged
-   * in, is not in MULTI, is no RESP2 subscriber, wants replies, and did not send ASKING or CLIENT
-   * CACHING.
+   * True if commands with a single operation may skip the usual checks of login and connection
+   * state. That requires that the client is logged in, is not in MULTI, is not a RESP2 subscriber,
+   * has not turned replies off, and has not just sent ASKING or CLIENT CACHING.
    */
   #unrestricted = false
   /**
@@ -119,7 +126,7 @@ export class Dispatcher {
    * operation. `null` if the user may execute every command.
    */
   #limitedUser: User | null = null
-  /** A command that waits for a change of its keys. */
+  /** The client's blocking command, such as BLPOP, while it waits for a change of its keys. */
   #blocked: BlockedCommand | null = null
   #unblockedMs = Number.NEGATIVE_INFINITY
   /** The commands that were queued since MULTI. `null` outside a transaction. */
@@ -258,9 +265,9 @@ export class Dispatcher {
   }
 
   /**
-   * Whether the client's commands can take the fast path of batches now. That requires that no
-   * command is in progress with a deferred reply, and that the client has no setting that batches
-   * ignore, such as CLIENT NO-TOUCH.
+   * Whether the client's next commands may be executed together as a batch, which is the fast path.
+   * They may not while an earlier command is still completing asynchronously, or if the client has
+   * a setting that batches would ignore, such as CLIENT NO-TOUCH.
    */
   get takesBatches(): boolean {
     const { server, database, noTouch, ack, writtenSlots, tracking } = this.#session
@@ -279,16 +286,20 @@ export class Dispatcher {
     )
   }
 
-  /** The user whose permissions each command of a batch needs. `null`: all are allowed. */
+  /**
+   * The user whose ACL permissions must be checked for each command of a batch, or `null` if the
+   * client's user may execute all commands.
+   */
   get limitedUser(): User | null {
     return this.#limitedUser
   }
 
   /**
-   * Executes a batch of commands that `limitedUser` may execute. `takesBatches` must be true.
-   * Leading commands on keys of this member are executed together, and the rest are started in the
-   * pipeline. Returns the input offset after the last started command, or -1 if the caller must
-   * parse the next command on its own.
+   * Executes a batch of commands. The caller must have checked their permissions, and
+   * `takesBatches` must be true. As long as the keys are local to this member, the commands are
+   * executed together. The remaining commands are started one by one in the pipeline. Returns the
+   * input offset after the last started command, or -1 if the caller must parse and execute the
+   * next command without a batch.
    */
   executeBatch(batch: CommandBatch): number {
     if (batch.count === 0) return -1
@@ -391,7 +402,10 @@ export class Dispatcher {
     }).run()
   }
 
-  /** Executes a command with all checks. No other command is in progress. */
+  /**
+   * Executes a command on the slow path, with all checks of login, permissions and connection
+   * state. The client must have no other command in progress.
+   */
   #executeChecked(found: ResolvedCommand | undefined, args: Arguments): boolean {
     const session = this.#session
     const { server } = session
@@ -426,8 +440,8 @@ export class Dispatcher {
         this.#writerFor(silent).simple('QUEUED')
       }
     } catch (error) {
-      // A command that is refused after MULTI aborts the transaction. A command that fails while it
-      // is executed does not.
+      // As in Redis, a command that is refused while it is being queued after MULTI makes the later
+      // EXEC fail. An error during execution does not abort the transaction.
       if (!admitted) this.#queue?.abort()
       const isRefusedExec = !admitted && found?.row.name === 'EXEC'
       if (isRefusedExec) this.discard()
@@ -547,8 +561,8 @@ export class Dispatcher {
   }
 
   /**
-   * Executes MGET or MSET. As many leading keys as possible take the fast path of the key batch,
-   * and each remaining key becomes an `Operation`.
+   * Executes MGET or MSET. The keys are executed in bulk by `KeyBatch`, the fast path, up to the
+   * first key that it cannot handle. Each remaining key becomes a separate `Operation`.
    */
   #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
     const { keyBatch, maxManyBytes } = this.#context
@@ -560,8 +574,9 @@ export class Dispatcher {
     else if (executed === 0 || isSharded(this.#cache.database))
       this.#manyAndReply(action, writes, args, false, executed)
     else {
-      // In an unsharded database, MGET must read all its keys atomically. The batch has read only
-      // some of them, so drop their values and start again from the first key.
+      // In an unsharded database, MGET must read all its keys atomically. The fast path has read
+      // only some of the keys, so discard those values and execute the whole command again on the
+      // slow path.
       keyBatch.takeValues()
       this.#manyAndReply(action, writes, args, false, 0)
     }
@@ -623,9 +638,9 @@ export class Dispatcher {
 
   /**
    * Executes a command that has several operations, such as MGET or DEL. If the command is atomic
-   * or its database is unsharded, the operations run as one transaction. Otherwise writes run as
-   * atomic units, and reads run in parallel. The first `executed` keys are skipped, because the key
-   * batch has already read them.
+   * or its database is unsharded, the operations run as one transaction. Otherwise the writes to
+   * each slot are applied atomically, and reads run in parallel. `executed` is the number of
+   * leading keys to skip, because the fast path (`KeyBatch`) has already read them.
    */
   #many(
     action: ManyOperations,
@@ -716,8 +731,9 @@ export class Dispatcher {
   }
 
   /**
-   * Defers the reply of the current command. No other command is executed before `finish`. The
-   * parser gets a new `Arguments` object, so that the arguments of this command stay valid.
+   * Switches the current command to an asynchronous reply. The client's next command is not
+   * executed until `finish` is called on the returned object. The parser gets a new `Arguments`
+   * object, so that the arguments of the current command stay valid.
    */
   #later(silent: boolean, args: Arguments): DeferredReply {
     const collector = new BufferedReply(this.#session).open(this.#session.protocol)

@@ -1,8 +1,10 @@
 /**
- * InFlightRequest: an operation in progress and its place in the order of replies.
+ * InFlightRequest: a command's operation in progress, and its place in the order of the client's
+ * replies.
  *
- * Requests are reused. A client whose keys are on this member needs one. Requests for keys of other
- * members come from a pool that all connections share.
+ * The objects are reused. An operation on a local key finishes synchronously, so a client needs
+ * only one object for all such operations. For keys at other members, the objects come from a pool
+ * that all connections share.
  */
 import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { copyBytes, NO_BYTES } from '../../../lib/bytes.ts'
@@ -45,7 +47,10 @@ export class InFlightRequest {
   silent = false
   slot = 0
   startedMs = 0
-  /** The client memory that is reserved for the reply. Set until the reply is written. */
+  /**
+   * The reservation of client memory for this request's reply. It is `null` again once the reply
+   * has been written.
+   */
   room: Room | null = null
   /** Buffers the reply of this request until the client's earlier commands have been answered. */
   readonly held: BufferedReply
@@ -63,7 +68,10 @@ export class InFlightRequest {
     this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
   }
 
-  /** The first bytes of the key that `keepKey` has copied, without the database prefix. */
+  /**
+   * The beginning of the request's key, without the database prefix, as `keepKey` has saved it for
+   * the slow log.
+   */
   get key(): Buffer {
     return clientKey(this.#key.subarray(0, this.#keyBytes))
   }

@@ -2,9 +2,10 @@
  * Key batch: executes the keys of MGET and MSET like pipelined GET and SET commands, without an
  * operation for each key.
  *
- * MGET stops at the first key that this member cannot serve at once, or after a limited amount of
- * work. MSET is one atomic unit, so it writes all keys or none. The dispatcher executes the
- * remaining keys as operations, which also report all errors.
+ * For MGET, this fast path stops at the first key that this member cannot serve at once, or after a
+ * limited amount of work. For MSET, which is atomic, it writes either all keys or none. The
+ * dispatcher executes the remaining keys as ordinary operations, and only that slow path reports
+ * errors.
  */
 import type { Cache, Limits } from '../../../cache/cache.ts'
 import type { BatchResponses } from '../../../cache/execute/batch-runner.ts'
@@ -18,7 +19,10 @@ import type { PlainAccess } from '../table/command.ts'
 import { entryBytes } from '../table/outcome-reply.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
-/** MGET starts no further batch once it has read this many bytes. A longer MSET is not batched. */
+/**
+ * The size limit for the fast path of MGET and MSET. MGET leaves the fast path once it has read
+ * this many bytes, and an MSET that is larger than this does not use it at all.
+ */
 const MAX_BYTES = 128 * 1024
 const SLAB_BYTES = 16 * 1024
 
@@ -40,7 +44,8 @@ export class KeyBatch implements BatchResponses {
   }
 
   /**
-   * Executes as many leading keys of MGET or MSET as possible at once, and returns their number.
+   * Executes MGET or MSET on the fast path, from the first key on, for as many keys as can be
+   * served synchronously. Returns the number of keys that were executed.
    */
   execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol, maxStaleMs: number): number {
     this.heldBytes = 0

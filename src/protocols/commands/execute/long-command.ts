@@ -1,10 +1,10 @@
 /**
- * Long commands: DEL, MSET, MGET and the like with very many keys. An operation takes far more
- * memory than its key, so such a command is divided into parts. Only one part has operations at a
- * time, and the replies of the parts are joined.
+ * Long commands: DEL, MSET, MGET and the like with very many keys. Each key needs an `Operation`
+ * object, which takes far more memory than the key itself, so such a command is divided into parts.
+ * The objects exist for only one part at a time, and the replies of the parts are joined.
  *
- * The command stays as atomic as a short one. An atomic unit executes all its parts without a pause
- * (see `executeCommand`), and the keys of one slot are always in the same unit.
+ * Dividing a command does not weaken its atomicity. The keys of one slot are always in the same
+ * atomic unit, and all parts in that unit are executed without a pause (see `executeCommand`).
  */
 import type { Limits } from '../../../cache/cache.ts'
 import { slotIn } from '../../../model/slot.ts'
@@ -36,7 +36,10 @@ export class LongCommand {
   readonly #args: Arguments
   /** The number of arguments for each key. */
   readonly #step: number
-  /** The sum of the integer replies of the parts so far. */
+  /**
+   * The running total of the integer replies, such as the counts of DEL, over the parts of the
+   * command that have been executed so far.
+   */
   #sum = 0
   readonly #replies: Buffer[] = []
   replyBytes = 0
@@ -58,7 +61,10 @@ export class LongCommand {
     this.#step = step
   }
 
-  /** Yields the parts in the order of the keys. */
+  /**
+   * Splits the command into smaller commands and yields them, keeping the keys in their original
+   * order.
+   */
   *inOrder(): Generator<Arguments> {
     for (let from = 0; from < this.keys; from += PART_KEYS)
       yield this.#part(Array.from({ length: Math.min(PART_KEYS, this.keys - from) }, (_, i) => from + i))

@@ -1,8 +1,9 @@
 /**
- * Member commands: commands about connections and settings, which each member keeps for itself. On
- * the standalone port, every member executes its part, and the reply combines the results. So
- * CLIENT LIST finds the workers of a queue, whichever members they use. On the cluster port, such a
- * command covers one member, as in Redis Cluster.
+ * Member commands: commands about state that each member keeps for itself, namely its connections
+ * and settings. On the port for standalone clients, every member executes such a command for its
+ * own state, and the reply combines the results. CLIENT LIST therefore shows the clients of the
+ * whole cluster, such as all workers of a job queue. On the port for cluster clients, the command
+ * covers only one member, as in Redis Cluster.
  */
 import type { Cluster, MemberCall } from '../../../cache/cache.ts'
 import { block, list, rest, u32 } from '../../../lib/layout.ts'

@@ -14,7 +14,7 @@ import type { Queued } from './transaction.ts'
 /** Memory that a queued command uses in addition to its arguments. */
 const QUEUED_OVERHEAD_BYTES = 480
 
-/** Commands that are executed at once, also after MULTI. */
+/** The commands that are executed immediately instead of being queued, even after MULTI. */
 export const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
 
 export class MultiQueue {

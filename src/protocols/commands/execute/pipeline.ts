@@ -2,10 +2,11 @@
  * Pipeline: executes the commands of one client that consist of one operation, and keeps the order
  * of their replies.
  *
- * For a key of this member, the reply is written to the client's buffer within the call, without an
- * allocation. A request to another member is appended to a list, and later replies wait behind it.
- * If an operation on the same slot is in progress, the next one starts only if the cache keeps
- * their order. While the memory of all clients is used up, one operation runs at a time.
+ * If the key is local to this member, the reply is written to the client's buffer synchronously,
+ * without an allocation. A request that goes to another member is appended to a list of pending
+ * requests, and later replies wait behind it. Two operations on the same slot overlap only if the
+ * cache guarantees their order. While the memory budget of all clients is exhausted, the client
+ * runs only one operation at a time.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import {
@@ -42,13 +43,14 @@ const SLOT_MASK = 0xff
 /** What the pipeline and the dispatcher need from the connection. */
 export interface Output {
   /**
-   * Writer for the next reply in order. It is flushed at the end of this event-loop turn at the
-   * latest.
+   * Returns the writer for the client's next reply. Its content is sent no later than the end of
+   * this event-loop turn.
    */
   reply(): ReplyWriter
   /**
-   * The connection's parser. A command that needs its arguments later must call `own`, so that the
-   * input buffer is not reused, and must give the parser a new `args` object.
+   * The connection's parser. If a command still needs its arguments after the parser has moved on,
+   * the caller must do two things: call `own()`, which keeps the parser from reusing the input
+   * buffer, and assign a new object to `args`.
    */
   readonly source: { args: Arguments; own(): void }
   readonly account: ClientAccount
@@ -87,12 +89,12 @@ export class Pipeline implements RequestOwner {
   #tail: InFlightRequest | null = null
   #inFlight = 0
   /**
-   * The number of operations in progress, indexed by the low 8 bits of their slot. A count of 0
-   * shows that no operation on a slot is in progress, without a search through the list of
-   * requests.
+   * A counting filter: the number of operations in progress, indexed by the low 8 bits of their
+   * slot number. A count of 0 proves that a slot has no operation in progress, which saves a search
+   * through the list of pending requests.
    */
   #slotCounts: Uint8Array | null = null
-  /** Idle `Room` objects for reuse. A room reserves client memory for one reply. */
+  /** A pool of idle `Room` objects. Each `Room` is a reservation of client memory for one reply. */
   readonly #rooms: Room[] = []
   #closed = false
 
@@ -174,7 +176,9 @@ export class Pipeline implements RequestOwner {
     return this.#start(request, batch.commandOf(i), NO_ARGUMENTS, false)
   }
 
-  /** Starts the prepared operation. */
+  /**
+   * Starts the operation of `request`, which the command has already filled in from its arguments.
+   */
   #start(request: InFlightRequest, command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
     const { operation } = request
     // Apply the client's settings first, because they set the operation's acknowledgement mode,
@@ -220,7 +224,8 @@ export class Pipeline implements RequestOwner {
     this.#inFlight++
     this.#chain(request)
     if ((command.action as OneOperation).needsArguments?.(args)) {
-      // The reply needs the arguments, so give the parser a new object for the next command.
+      // The command needs its arguments again to write its reply. So keep the parser from reusing
+      // the input buffer, and give the parser a new `Arguments` object for the next command.
       this.#output.source.own()
       this.#output.source.args = new Arguments()
     } else {
@@ -232,8 +237,9 @@ export class Pipeline implements RequestOwner {
   #mayBegin(next: InFlightRequest): boolean {
     const { operation } = next
     if (!this.#output.account.hasRoom || this.#head?.room?.isWaiting === true) return false
-    // An operation on two keys must not overlap with any other operation. The pipeline tracks only
-    // the slot of each first key, so it could not keep the order on the second key.
+    // An operation on two keys, such as RENAME, must wait until no other operation of this client
+    // is in progress. The pipeline orders operations by the slot of their first key only, so it
+    // could not keep the order of operations on the second key.
     if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
       return false
     const slot = operation.slotIn(this.#cache.database)
@@ -374,7 +380,8 @@ function hasTwoKeys({ operation }: InFlightRequest): boolean {
 }
 
 /**
- * This check is a function so that TypeScript does not narrow `state`, which a callback changes.
+ * Whether the request has finished. The comparison is wrapped in a function because TypeScript
+ * would otherwise narrow the type of `state`, not knowing that a callback can change it.
  */
 function isFinished(request: InFlightRequest): boolean {
   return request.state === 'finished'

@@ -1,11 +1,12 @@
 /**
  * ClusterRedirects: decides which commands of cluster clients are redirected to another member.
  *
- * A cluster client keeps a map of the slots and connects to the owner of each key. If its map is
- * outdated, the reply is MOVED, as in the Redis Cluster specification. While a slot is transferred
- * to a new owner that has not confirmed it yet, the reply is ASK: the new owner executes a command
- * after ASKING, or queues it until it owns the slot. If the owner of a slot is unknown, the command
- * waits here, as it does for a standalone client.
+ * A cluster client keeps a map of the slots and connects to the primary of each key's slot. If its
+ * map is outdated, the reply is MOVED, as in the Redis Cluster specification. While a slot is being
+ * transferred to a new primary that has not confirmed the transfer yet, the reply is ASK. The
+ * client then sends ASKING and the command to the new primary, which executes the command, or
+ * queues it until the transfer is complete. If the primary of a slot is unknown, the command waits
+ * at this member, as it does for a standalone client.
  */
 import type { Topology } from '../../../cache/cache.ts'
 import { slotIn, slotOfClientKey } from '../../../model/slot.ts'
@@ -28,8 +29,8 @@ export class ClusterRedirects {
   }
 
   /**
-   * Whether this member can execute the command without a redirect. Costs one lookup for a key of
-   * this member.
+   * Whether this member can execute the command without a redirect, because the command has no keys
+   * or all its keys are in one slot that this member serves.
    */
   isHere(command: ResolvedCommand, args: Arguments): boolean {
     const slot = slotOfKeys(command, args)

@@ -1,17 +1,18 @@
 /**
  * Transaction: what MULTI has queued, and how EXEC executes it.
  *
- * The commands on keys and the scripts with keys are one atomic unit, with the watched keys as
- * requirements in front: nothing comes in between. In a cluster, a unit with keys of several slots
- * is executed slot by slot if no key is watched and no command needs two slots. Errors of one slot
- * take the place of its replies.
+ * All queued commands and scripts that have keys form one atomic unit, so no other client's command
+ * runs between them. The unit begins by checking that the watched keys are unchanged. In a cluster,
+ * a unit with keys in several slots is executed slot by slot, provided that no key is watched and
+ * no command needs two slots. If one slot fails, each command on that slot gets the error as its
+ * reply.
  *
- * The replies are written afterwards, in order. Other commands, such as PUBLISH, are executed when
- * their reply is due, so after the unit. Only the few commands for which `divides` is true end a
- * unit.
+ * The replies are written afterwards, in order. Commands without keys, such as PUBLISH, are
+ * executed only when their reply is written, that is, after the unit. A few commands must keep
+ * their position and therefore split the transaction into several units (see `divides`).
  *
- * No reply is dropped. A command whose reply would be over the limit for all replies fails instead,
- * and changes nothing.
+ * No reply is dropped. If a reply would exceed the size limit for all replies of the transaction,
+ * its command fails instead, and changes nothing.
  */
 import type { Cache } from '../../../cache/cache.ts'
 import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
@@ -44,7 +45,9 @@ export interface Queued {
 /** Runs a command that has no operations on keys. `done` may be called during the call. */
 export type RunDirect = (queued: Queued, reply: ReplyWriter, done: () => void) => void
 
-/** A command of an atomic unit, and its position in the queue. */
+/**
+ * A queued command that belongs to an atomic unit, with its position in the transaction's queue.
+ */
 interface IndexedCommand extends UnitCommand {
   readonly index: number
 }
@@ -63,8 +66,8 @@ interface Part {
 }
 
 /**
- * The commands that were collected for the next atomic unit, and the database that is selected
- * after the last one.
+ * The queued commands that have been collected to be executed together as the next atomic unit, and
+ * the database that is selected after the last of them.
  */
 interface Unit {
   readonly unitCommands: IndexedCommand[]
@@ -99,7 +102,10 @@ export interface TransactionOptions {
    * error reply instead of being executed.
    */
   readonly maxReplyBytes: number
-  /** True for EXEC. False if the queue holds a single command of a script. */
+  /**
+   * True if the commands come from MULTI and EXEC. False if a script has called a single command,
+   * which is executed as a transaction of its own.
+   */
   readonly isExec: boolean
   /** Returns true once the client has disconnected. Execution then stops without calling `done`. */
   readonly gone: () => boolean
@@ -147,8 +153,9 @@ export class TransactionExecutor {
   }
 
   /**
-   * Executes steps until one has to wait or the time slice ends. Uses a loop instead of recursion,
-   * because a queue may be long.
+   * Advances the transaction step by step, until a step has to wait or the time slice ends. The
+   * steps run in a loop instead of calling each other, because the queue of commands may be too
+   * long for recursion.
    */
   run(): void {
     this.#slice.begin()
@@ -251,8 +258,8 @@ export class TransactionExecutor {
   }
 
   /**
-   * Called after an atomic unit has been executed, to go on with writing its replies. After the
-   * first unit, it writes the array header of the reply of EXEC.
+   * Continues the transaction after one of its atomic units has been executed. If that was the
+   * first unit, the reply of EXEC starts here, with its array header.
    */
   #executed(next: Next): void {
     if (!this.#begun) this.#reply.array(this.#queue.length)
@@ -403,9 +410,10 @@ function isOnKeys({ action }: ResolvedCommand): boolean {
 }
 
 /**
- * Whether a queued command splits the transaction, so that the commands before and after it form
- * separate atomic units. Such a command cannot run inside a unit, but must keep its position,
- * because it may use any key or because later commands depend on it.
+ * Whether a queued command splits the transaction, so that the commands before it and those after
+ * it form separate atomic units. That is so for a command that cannot run inside an atomic unit but
+ * must keep its position in the order: one that may use any key, or one on which later commands
+ * depend, such as AUTH.
  */
 function divides({ command, args }: Queued, database: number): boolean {
   const { action, row, reads, writes, name } = command
@@ -429,8 +437,8 @@ function asScript({ writes }: ResolvedCommand): NonNullable<SessionCommand['scri
 }
 
 /**
- * Groups the commands by slot, if each has keys of one slot and none is an atomic command such as
- * LMOVE. Otherwise returns them as one group.
+ * Groups the commands by slot. If any command has keys in several slots, or has operations that
+ * depend on each other (such as LMOVE), all commands are returned as a single group instead.
  */
 function bySlot(unitCommands: readonly IndexedCommand[]): (readonly IndexedCommand[])[] {
   const slots = unitCommands.map((unitCommand) => [...new Set(storedKeysOf(unitCommand).map((key) => slotOf(key)))])

@@ -2,12 +2,12 @@
  * ScriptCache: the scripts that EVALSHA can run, by their SHA-1.
  *
  * SCRIPT LOAD stores a script at all members, which keep it until SCRIPT FLUSH. Each member also
- * keeps the scripts of EVAL that were used last. A member that does not know a script asks the
- * others. These messages are published like those of PUBLISH, on a channel that clients cannot
- * subscribe to.
+ * caches the most recently used scripts that it has received with EVAL. A member that does not know
+ * a script asks the others. The members exchange scripts as Pub/Sub messages, on an internal
+ * channel that clients cannot subscribe to.
  *
- * A member also copies the loaded scripts of each member that it meets. So they outlive a rolling
- * update, even if no client runs them meanwhile.
+ * When a member first sees another member, it also copies the scripts that SCRIPT LOAD has stored
+ * there. So these scripts survive a rolling update, even if no client runs them meanwhile.
  */
 
 import { hash } from 'node:crypto'
@@ -20,7 +20,10 @@ import { parseScript, type Script } from '../../../scripting/index.ts'
 import { MemberSync } from '../member-sync.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
-/** Limits for the total size of the scripts of SCRIPT LOAD, and of all cached scripts. */
+/**
+ * Two size limits: the first for all scripts that SCRIPT LOAD has stored, and the second for the
+ * whole script cache.
+ */
 const MAX_LOADED_BYTES = 8 * 1024 * 1024
 const MAX_BYTES = 16 * 1024 * 1024
 /** The memory of a script in addition to its source. */
@@ -32,8 +35,9 @@ const WANTED = 0x57
 const FLUSH = 0x46
 
 /**
- * The call that asks another member for the sources of its scripts of SCRIPT LOAD. The request
- * lists the SHA-1s that the caller already has, and these scripts are left out.
+ * The call that fetches from another member the sources of the scripts that SCRIPT LOAD has stored
+ * there. The request lists the SHA-1s that the caller already has, and the response omits those
+ * scripts.
  */
 const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
   kind: CallKind.LoadedScripts,
@@ -83,7 +87,10 @@ export class ScriptCache {
     return stored?.script
   }
 
-  /** Caches a valid script of EVAL at this member, until it is evicted. */
+  /**
+   * Adds a valid script that a client has sent with EVAL to this member's script cache, from which
+   * it may later be evicted.
+   */
   keep(body: Buffer): Script {
     return this.#add(body, false)
   }

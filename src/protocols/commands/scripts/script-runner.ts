@@ -1,13 +1,17 @@
 /**
- * ScriptRunner: runs scripts for EVAL and EVALSHA.
+ * ScriptRunner: runs Lua scripts for EVAL and EVALSHA.
  *
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
- * keys, and each `redis.call` returns at once. A script without keys may call commands on any key,
- * and each of its calls is a request of its own. In a database that is not sharded, every script is
- * an atomic request at the primary, on any key. A script that calls SCAN or KEYS may pause there,
- * while the other requests of these databases wait (`scripting/exclusive-script.ts`). In other
- * databases, SCAN needs all members. So a script with keys whose first command is SCAN is restarted
- * and runs like a script without keys.
+ * keys, and each `redis.call` returns at once. A script without keys is not atomic. It may call
+ * commands on any key, and each command is a separate request.
+ *
+ * In an unsharded database, every script is an atomic request at the database's primary and may use
+ * any key. A script that calls SCAN or KEYS there may be suspended, and the other requests to
+ * unsharded databases wait until it ends (`scripting/exclusive-script.ts`).
+ *
+ * In a sharded database, SCAN must ask all members, which an atomic script cannot do. So if the
+ * first command of a script with keys is SCAN, the script is restarted and runs like a script
+ * without keys.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../../cache/operation.ts'
@@ -59,7 +63,7 @@ export interface ScriptRunnerOptions {
    * name of the user who called the script.
    */
   readonly session: (user: string) => Session
-  /** Limit for the reply to one command of a script. */
+  /** The size limit, in bytes, for the reply to each command that a script calls. */
   readonly maxReplyBytes: number
 }
 
@@ -73,9 +77,9 @@ interface Atomic {
   /** True once the script has called its first command. */
   hasCalled: boolean
   /**
-   * Set if the script may be executed more than once before its writes are committed. `effects` has
-   * the side effects that are deferred until the commit. `times` has the replies to TIME, which
-   * must be the same in every attempt.
+   * The state that is kept for a script that may be attempted several times before its writes are
+   * committed. `effects` lists its side effects, which are deferred until the commit. `times` lists
+   * the replies that it got to TIME, which must be the same in every attempt.
    */
   readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
 }
@@ -90,16 +94,17 @@ interface Context {
 }
 
 /**
- * Represents a script without keys as the requester of its writes. These writes do not each wait
- * until they are on disk. Instead, the script waits for the disk once, at its end.
+ * The `Requester` on whose behalf a script without keys writes. It lets the script wait for the
+ * disk only once, at its end, instead of after each write.
  */
 class ScriptWriter implements Requester {
   readonly syncsLater = true
   hasWritten = false
   /**
-   * The estimated Lua memory, in bytes, of large replies to the script's writes, such as popped
-   * items. This memory is charged to the script's client. Otherwise the memory use of other scripts
-   * could abort this script after a pop, and the items would be lost.
+   * The estimated Lua memory, in bytes, that is taken by large replies to the script's writes, such
+   * as popped items. This memory is charged to the script's client instead of being shared with
+   * other scripts. Otherwise their memory use could abort this script after a pop, and the popped
+   * items would be lost.
    */
   ownBytes = 0
   readonly #session: Session
@@ -131,8 +136,8 @@ const LENGTH_BYTES = 4
 const ARRAY_HEADER_BYTES = 4
 const STAR = 0x2a
 /**
- * Scripts may not call these commands. They would change the client's session here, whereas in
- * Redis they affect only the script.
+ * The commands that scripts may not call because they change the session. In Jackdaw they would
+ * affect the calling client's session, whereas in Redis they affect only the script.
  */
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
@@ -142,8 +147,9 @@ const NOT_LOCAL =
 const WAITS =
   'ERR This Redis command waits for other members and is not allowed from script with keys or in an unsharded database'
 /**
- * The error that ends an atomic script whose first command is SCAN, before it has had any effect.
- * The script is then restarted in time slices, so clients see the error only in a transaction.
+ * The error with which an atomic script is aborted if its first command is SCAN. The script has had
+ * no effect at that point, so it is restarted as a non-atomic script. A client therefore sees this
+ * error only inside a transaction, where a restart is not possible.
  */
 const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
 const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
@@ -241,7 +247,10 @@ export class ScriptRunner implements Scripts {
     return scripts.keep(body)
   }
 
-  /** Finds the script of a call, and checks that it may run. `refuse` gets the text of an error. */
+  /**
+   * Looks up the script that an EVAL or EVALSHA call refers to, and checks that the script may run.
+   * If it may not, the callback `refuse` is called with the error text.
+   */
   #admit(
     { session, script: given, isSha, keys, args, readOnly: isReadCommand }: ScriptCall,
     refuse: (error: string) => void,
@@ -439,8 +448,8 @@ export class ScriptRunner implements Scripts {
 
   #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
     const execute: Execute = (operation) => {
-      // Refuse MOVE or COPY to another database if the target may be outside the script's slot.
-      // Only the declared keys are locked, and the target key is not among them.
+      // Refuse MOVE or COPY to another database if the destination key may be outside the script's
+      // slot. Only the script's declared keys are locked, and the destination is not one of them.
       const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
       const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
       if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
@@ -457,9 +466,9 @@ export class ScriptRunner implements Scripts {
   }
 
   /**
-   * Returns the test for the keys that an atomic script may use. If the declared keys are all in
-   * one slot, the script may use any key of that slot. Otherwise it may use only the declared keys.
-   * If the cluster has a single member, it may use any key.
+   * Returns a predicate that tells whether an atomic script may use a key. If the script's declared
+   * keys are all in one slot, it may use any key of that slot. Otherwise it may use only the
+   * declared keys. If the cluster has a single member, it may use any key.
    */
   #usable(keys: readonly Buffer[], { database, spansSlots }: Omit<ScriptUnit, 'time'>): Atomic['mayUse'] {
     const { cache } = this.#options
@@ -572,8 +581,9 @@ export class ScriptRunner implements Scripts {
           done: () => {
             const bytes = reply.toBuffer()
             if (command.writes) scriptWriter?.replied(bytes.length)
-            // Shrink the client's memory reservation to a part of the script's memory, so that
-            // there is memory left for the reply of the script's next command.
+            // Release the client memory that was reserved for this reply, so that the script's next
+            // command can reserve memory for its own reply. Keep only a limited amount for the
+            // earlier replies that the script still holds in Lua.
             session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
@@ -597,8 +607,8 @@ export class ScriptRunner implements Scripts {
 }
 
 /**
- * Whether a script may be suspended while it runs. Only scripts that list keys in an unsharded
- * database may, because suspending costs a lock and a separate stack.
+ * Whether a script may be suspended while it runs. Suspension is allowed only for a script that
+ * calls KEYS or SCAN in an unsharded database, because it costs a lock and a separate stack.
  */
 function mayPause({ script }: ScriptInput, database: number): boolean {
   return script.listsKeys && !isSharded(database)
@@ -618,7 +628,10 @@ function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand:
   return null
 }
 
-/** Decodes the arguments of `redis.call` from Lua's memory. `ScriptHost.call` has the format. */
+/**
+ * Decodes the arguments of `redis.call` from Lua's memory. Their encoding is documented at
+ * `ScriptHost.call`.
+ */
 function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
   args.reset(memory)
   for (let at = start; at < end; ) {
@@ -639,7 +652,7 @@ function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error
     if (!(error instanceof UnknownCommandError)) throw new ReplyError(WRONG_ARITY)
-    // Unlike in Redis, the error names the command.
+    // Add the name of the unknown command to the error message, which Redis does not do.
     throw new ReplyError(`${UNKNOWN_COMMAND}: ${error.subject}`, 'latin1')
   }
 }

@@ -7,7 +7,10 @@ import { type RespServerState, Session, type SessionControl } from '../session/s
 
 const nothing = (): void => {}
 
-/** The control of a session that has no RESP connection. */
+/**
+ * The `SessionControl` for sessions that have no RESP connection, such as those of forwarded
+ * scripts.
+ */
 export const NO_CONNECTION: SessionControl = {
   room: null,
   multi: nothing,

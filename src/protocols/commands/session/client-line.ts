@@ -1,6 +1,6 @@
 /**
  * Formats the line of CLIENT LIST and CLIENT INFO for one client, with the fields of Redis. Fields
- * without a meaning here are 0.
+ * that do not apply to Jackdaw are 0.
  */
 import type { Session } from './session.ts'
 

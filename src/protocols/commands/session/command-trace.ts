@@ -1,12 +1,12 @@
 /**
  * CommandTrace: passes commands to MONITOR clients, to the request log and to the latency monitor.
  *
- * One operation on a string of this member takes microseconds, so it is not timed individually,
- * and `every` is false. MONITOR and a threshold below 1 ms set `every`: then each command is
- * reported and timed, which costs throughput.
+ * A single operation on a local string key takes only microseconds, so it is normally not timed
+ * individually. Every command is timed and reported only while a client uses MONITOR or a threshold
+ * for slow commands is below 1 ms (see `every`), because that costs throughput.
  *
  * The duration includes the time in which other members execute the command. A command that blocks
- * on purpose, such as WAIT, is not slow.
+ * on purpose, such as WAIT, is never logged as slow.
  */
 import type { Clock } from '../../../lib/clock.ts'
 import type { Timing } from '../../../model/timing.ts'
@@ -57,8 +57,8 @@ export class CommandTrace {
   }
 
   /**
-   * The duration in ms from which a command must be reported to `finished`: the lower one of the
-   * thresholds of the slow log and the latency monitor.
+   * The minimum duration, in ms, for which the caller must report a command by calling `finished`.
+   * It is the slow log's threshold or the latency monitor's, whichever is lower.
    */
   get thresholdMs(): number {
     return Math.min(this.requests.thresholdMs, this.latencyThresholdMs || Number.POSITIVE_INFINITY)

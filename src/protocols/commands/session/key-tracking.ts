@@ -1,10 +1,12 @@
 /**
- * KeyTracking: tells clients with a cache of their own which keys have changed (CLIENT TRACKING).
+ * KeyTracking: tells clients that use client-side caching which keys have changed (CLIENT
+ * TRACKING).
  *
- * As in Redis, the table has the keys that clients have read, and forgets a key when it has told
- * them of a change. Keys of different databases are not distinguished. Over the limit, the keys
- * that were read first are forgotten, as if they had changed. Clients in broadcast mode hear of all
- * keys with their prefixes, in one message for all changes of an event-loop turn.
+ * As in Redis, a table records which clients have read which keys. A key is removed from the table
+ * when its readers have been told of a change. Keys of different databases are not distinguished.
+ * If the table exceeds its size limit, its oldest keys are invalidated as if they had changed.
+ * Clients in broadcast mode are told of all changed keys with their prefixes, in one message for
+ * all changes of an event-loop turn.
  *
  * Messages are sent at the end of the turn, so a client that changes a key gets its reply first.
  */
@@ -24,7 +26,8 @@ const MAX_KEYS = 100_000
  */
 const FILTER_BUCKETS = 2 ** 18
 /**
- * Only the last characters of a key, at most this many, are hashed for the filter of tracked keys.
+ * A counting filter tells quickly whether a key may be tracked. To keep hashing cheap, the filter
+ * hashes only this many characters at the end of each key.
  */
 const HASHED_LENGTH = 32
 
@@ -129,7 +132,10 @@ export class KeyTracking implements ChangeListener {
     })
   }
 
-  /** Turns tracking off. The ID of the client stays in `#readers` until those keys change. */
+  /**
+   * Turns CLIENT TRACKING off for a client. Its ID is not removed from the table of read keys
+   * (`#readers`) now, but only when each of those keys changes.
+   */
   turnOff(session: TrackedSession): void {
     const client = session.tracking
     if (client === null) return
@@ -201,9 +207,9 @@ export class KeyTracking implements ChangeListener {
       const client = this.#clients.get(id)
       if (client === undefined || client.options.broadcast) continue
       if (isOwn(client, origin)) {
-        // The client made this change itself and gets no invalidation (NOLOOP). Keep tracking the
-        // key anyway: the change may be reported late by another member, after the client has read
-        // the key again.
+        // The client has NOLOOP set and made this change itself, so it gets no invalidation. Keep
+        // tracking the key for this client anyway. Another member may have reported the change
+        // late, after the client has already read and cached the key again.
         this.remember(key, client)
         continue
       }

@@ -2,12 +2,13 @@
  * KeyspaceEvents: publishes changes of keys to the channels `__keyspace@DB__:KEY` and
  * `__keyevent@DB__:EVENT`, as the keyspace notifications of Redis.
  *
- * Each member publishes all changes of the cluster to its own subscribers, and observes the changes
- * only while it has some. `notify-keyspace-events` selects the events. CONFIG SET changes it at all
- * members, because a client may subscribe through another one. Any two members exchange the setting
- * when they meet, and the later CONFIG SET wins. So it lasts as long as any member runs.
+ * Each member publishes all changes of the cluster to its own subscribers, and listens for changes
+ * only while it has subscribers. `notify-keyspace-events` selects the events. CONFIG SET changes
+ * this setting at all members, because a client may set it at one member and subscribe at another.
+ * Members also exchange the setting when they first see each other, and the most recently set value
+ * wins. So the setting survives as long as any member runs.
  *
- * Unlike in Redis, a subscriber hears only of keys that its user may read.
+ * Unlike in Redis, a subscriber gets events only for keys that its user may read.
  */
 import type { Cache, MemberCall } from '../../../cache/cache.ts'
 import { checked, struct, text, u48 } from '../../../lib/layout.ts'
@@ -30,8 +31,8 @@ const FLAGS = `${ALL}nKE`
 interface Setting {
   readonly flags: string
   /**
-   * The cluster time, in ms, at which CONFIG SET changed the flags. It is 0 if the flags come from
-   * this member's startup options, and other members never adopt such flags.
+   * The cluster time, in ms, at which CONFIG SET changed `notify-keyspace-events`. It is 0 if the
+   * value comes from this member's startup options, so that other members never adopt that value.
    */
   readonly ms: number
 }

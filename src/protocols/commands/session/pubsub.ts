@@ -2,14 +2,14 @@
  * PubSub: the subscriptions of this member's clients.
  *
  * Names are bytes, stored as latin1 strings. A message costs one lookup for its channel and one
- * match for each pattern. Shard channels (SSUBSCRIBE) are names of their own, which no pattern
+ * match for each pattern. Shard channels (SSUBSCRIBE) have a separate namespace, which no pattern
  * matches. Their messages also reach all members, so a subscriber is not bound to a slot.
  *
  * A message for many receivers is delivered in time slices, and later messages wait behind it. So
  * each receiver gets all messages in the order in which they were published. A client that
  * unsubscribes before a message reaches it does not get the message. If more than
- * `MAX_WAITING_BYTES` wait, each further message first delivers the oldest ones, which slows down
- * publishers to the pace of delivery.
+ * `MAX_WAITING_BYTES` of messages are queued, each further publish first delivers the oldest queued
+ * messages, which slows publishers down to the pace of delivery (backpressure).
  */
 import { ByteReader } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
@@ -55,7 +55,7 @@ interface Delivery {
    * is skipped.
    */
   readonly listening: ReadonlySet<Receiver>
-  /** Index of the next receiver. */
+  /** The index, in the list of receivers, of the next receiver that gets the message. */
   next: number
 }
 

@@ -2,9 +2,9 @@
  * Refusals: describes error replies for the refusal log, without values and secrets.
  *
  * Error messages put the client's arguments in single quotes, so quoted text is removed unless it
- * is a name. A script can put any value into its error message, so only the position of the error
- * in the script is kept. The commands that a script calls are reported separately, with their
- * reasons.
+ * is the name of a command or parameter. A script can put any value into its error message, so only
+ * the position of the error in the script is kept. The commands that a script calls are reported
+ * separately, with their reasons.
  */
 import { ERRORS } from '../../../model/errors.ts'
 import type { Refusal } from '../../../observability/refusal-log.ts'
@@ -23,7 +23,10 @@ const CODES: ReadonlySet<string> = new Set([
 ])
 /** Clients handle these error codes by themselves, so they indicate no problem. */
 const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED', 'NOSCRIPT'])
-/** Libraries and exporters try these commands to learn what the server supports. */
+/**
+ * Matches the commands that client libraries and metrics exporters send to probe what the server
+ * supports. Errors of these commands are routine.
+ */
 const PROBES =
   /^(hello|client\|(setinfo|maint_notifications|capa)|readonly|(cluster|command|commandlog|module|sentinel)(\|.*)?)$/
 /**

@@ -1,12 +1,15 @@
 /**
- * Remote receivers: REDIRECT of CLIENT TRACKING to a connection at another member.
+ * Remote receivers: supports the option REDIRECT of CLIENT TRACKING when its target, the receiver
+ * of the invalidations, is connected to another member than the tracked client.
  *
- * The receiver is the connection that gets the invalidations of a tracked client. The tracked
- * client's member sends reports with invalidations to the receiver's member, one at a time, and
- * empty ones as heartbeats. So each report proves that no earlier invalidation is missing. If a
- * report is not confirmed, the sending member closes its tracked clients. If reports stop arriving,
- * the receiver is repeatedly told to drop all cached values, until those clients are certainly
- * closed.
+ * The tracked client's member sends the invalidations to the receiver's member in messages called
+ * reports. It sends an empty report as a heartbeat if it has no invalidations. Each report must be
+ * confirmed before the next one is sent, so a report proves that no earlier invalidation is
+ * missing.
+ *
+ * If a report is not confirmed, the sending member closes the connections of its tracked clients.
+ * If reports stop arriving, the receiving member repeatedly tells the receiver to drop all cached
+ * values, until the tracked clients are certain to have been closed.
  */
 import type { Cache, MemberCall } from '../../../cache/cache.ts'
 import { type Clock, coalesced, type Timer } from '../../../lib/clock.ts'
@@ -16,28 +19,31 @@ import { type Done, mapDone } from '../../../model/errors.ts'
 import { deliver, type ReceiverLink, type TrackedClient, type TrackedSession, userOf } from './tracked-client.ts'
 
 /**
- * The interval at which a member sends an empty report as a heartbeat if it has no invalidations to
- * send.
+ * A member that forwards CLIENT TRACKING invalidations to another member sends an empty message at
+ * this interval, as a heartbeat, while it has no invalidations to send.
  */
 const BEAT_MS = 500
 /**
- * If no report has arrived from another member for this long, invalidations may have been lost. The
- * REDIRECT targets are then told to drop all cached values, and again every `BEAT_MS`.
+ * If a member that forwards invalidations to this member has sent nothing for this long, not even a
+ * heartbeat, invalidations may have been lost. The REDIRECT targets at this member are then told to
+ * drop all cached values, and are told so again every `BEAT_MS`.
  */
 const SILENT_MS = 1500
 /**
- * If the member of a REDIRECT target does not confirm a report of invalidations within this time,
- * the sending member closes the connections of the affected tracked clients.
+ * When a member forwards invalidations to the member of a REDIRECT target, it waits this long for a
+ * confirmation. Without one, it closes the connections of the affected tracked clients.
  */
 const UNCONFIRMED_MS = 3000
 /**
- * If no report has arrived from another member for this long, that member has certainly closed its
- * tracked clients. Their REDIRECT targets then no longer need to be told to drop their values.
+ * If a member that forwards invalidations to this member has sent nothing for this long, it has
+ * certainly given up and closed its tracked clients. This member then stops telling their REDIRECT
+ * targets to drop all cached values.
  */
 const FORGOTTEN_MS = BEAT_MS + UNCONFIRMED_MS + 2 * BEAT_MS
 /**
- * If the changed keys that are queued for the next report exceed this many bytes, the receivers are
- * told to drop all cached values instead of single keys.
+ * The limit for the bytes of invalidated keys that wait to be forwarded to another member. Above
+ * it, the queued keys are replaced by one message for each REDIRECT target, which tells it to drop
+ * all cached values.
  */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024
 /** Each queued key counts this many bytes toward `MAX_WAITING_BYTES` in addition to its length. */
@@ -53,9 +59,10 @@ interface Invalidation {
 
 interface Report {
   /**
-   * Identifies the sequence of reports that this report belongs to, by the ID of its first tracked
-   * client. A member's name would not do: if an earlier sequence has broken off and lost
-   * invalidations, reports of a new sequence must not hide that.
+   * The ID of the link that sent this report. A link carries the invalidations from one member to
+   * another, and has the ID of its first tracked client. The sender's member name would not do as
+   * an ID: if an old link has broken and lost invalidations, the heartbeats of a new link from the
+   * same member would hide that loss.
    */
   readonly from: number
   /**
@@ -82,8 +89,8 @@ const FIND: MemberCall<number, Whereabouts | null> = {
 }
 
 /**
- * The call that sends a report of invalidations to another member. The response lists the REDIRECT
- * targets that have disconnected or that refused an invalidation.
+ * The call that forwards a batch of invalidations (a `Report`) to another member. The response
+ * lists the REDIRECT targets there that have disconnected or refused an invalidation.
  */
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.Invalidations,
@@ -102,13 +109,14 @@ export class RemoteReceivers {
   readonly #clock: Clock
   readonly #sessions: ReadonlyMap<number, TrackedSession>
   /**
-   * One link for each other member at which a client of this member has its REDIRECT target, by
-   * member name.
+   * The links over which this member forwards invalidations to REDIRECT targets at other members.
+   * There is one link for each such member, keyed by member name.
    */
   readonly #links = new Map<string, Link>()
   /**
-   * The silence timer of each sending link, by `Report.from`. If it fires before the link's next
-   * report, the receivers are told to drop all values.
+   * A heartbeat timeout for each link over which another member forwards invalidations to this
+   * member, keyed by the link's ID (`Report.from`). If a timer fires, invalidations may have been
+   * lost, so the link's REDIRECT targets are told to drop all cached values.
    */
   readonly #silences = new Map<number, Timer>()
 
@@ -133,9 +141,10 @@ export class RemoteReceivers {
   }
 
   /**
-   * Starts sending the invalidations of a tracked client to its REDIRECT target at `member`.
-   * `ready` is called when `member` has confirmed the first report, or when the client has been
-   * closed because it did not.
+   * Starts forwarding the invalidations of a tracked client to its REDIRECT target, which is
+   * connected to `member`. A first message is sent to `member` right away. `ready` is called when
+   * `member` has confirmed that message, or when the tracked client has been disconnected for lack
+   * of a confirmation.
    */
   attach(client: TrackedClient, member: string, ready: () => void): void {
     const link =
@@ -181,9 +190,15 @@ class Link implements ReceiverLink {
   readonly #reportSoon: () => void
   #waiting: Invalidation[] = []
   #waitingBytes = 0
-  /** Callbacks to run when the next report is confirmed. */
+  /**
+   * The callbacks of newly attached clients. They run when the other member has confirmed the next
+   * message of this link.
+   */
   #ready: (() => void)[] = []
-  /** The timer of the next heartbeat, or of the time limit of the report in progress. */
+  /**
+   * While the link is idle, this timer triggers the next heartbeat. While a message to the other
+   * member is in flight, it is the timeout for the confirmation.
+   */
   #timer: Timer | null = null
   #state: 'idle' | 'reporting' | 'ended' = 'idle'
 

@@ -1,8 +1,9 @@
 /**
  * Session: the state of one connection that commands read and change.
  *
- * `control` has the operations that need the socket or the command queue, `server` the state that
- * all sessions share. So commands can be tested without either.
+ * Commands reach the socket and the command queue only through the interface `control`, and the
+ * state that all sessions share only through `server`. So commands can be tested without a socket
+ * or a real server.
  */
 
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
@@ -77,7 +78,10 @@ export interface SessionControl extends Receiver {
   destroy(): void
   /** Closes the connection after an exception in the code of a command. */
   fail(error: unknown): void
-  /** Writes a push message, which is not a reply. It is sent at the end of this event-loop turn. */
+  /**
+   * Writes a push message, such as a Pub/Sub message, which is not the reply to a command. The
+   * message is sent at the end of this event-loop turn.
+   */
   send(write: (reply: ReplyWriter) => void): void
   /**
    * The bytes of replies that the client has not read yet, and the bytes of its input that have not
@@ -108,7 +112,10 @@ export interface InfoSection {
   readonly fields: readonly (readonly [name: string, value: string | number])[]
 }
 
-/** A pause of CLIENT PAUSE. `untilMs` is a time of `Clock.now`. */
+/**
+ * The pause that a CLIENT PAUSE command has requested. It ends at `untilMs`, measured by
+ * `Clock.now`.
+ */
 export interface Pause {
   readonly untilMs: number
   readonly writesOnly: boolean
@@ -119,14 +126,17 @@ export interface CommandTimes {
   readonly name: string
   readonly calls: number
   readonly seconds: number
-  /** Number of calls by duration: `buckets[i]` took up to 2^i microseconds. */
+  /**
+   * A histogram of the call durations: `buckets[i]` counts the calls that took up to 2^i
+   * microseconds.
+   */
   readonly buckets: readonly number[]
 }
 
 /** A call of EVAL or one of its variants. */
 export interface ScriptCall {
   readonly session: Session
-  /** The source, or the SHA-1 in hexadecimal digits. */
+  /** The Lua source of the script, or for EVALSHA its SHA-1 in hexadecimal digits. */
   readonly script: Buffer
   readonly isSha: boolean
   readonly keys: readonly Buffer[]
@@ -147,8 +157,8 @@ export interface ScriptUnit {
   readonly time: TimeBudget
   /**
    * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
-   * times, only the effects of the last attempt run, after its writes. `totalBytes` is the
-   * cumulative size up to and including that effect.
+   * times, only the effects of the last attempt run, after its writes. In each element,
+   * `totalBytes` is the size of that effect plus all earlier ones.
    */
   readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
 }
@@ -192,7 +202,10 @@ export interface Scripts {
 export interface Snapshots {
   /** Starts a snapshot. Returns false if one is already being written. */
   beginSnapshot(): boolean
-  /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
+  /**
+   * Returns the state of the snapshots. `snapshotMs` is the time at which the last snapshot was
+   * completed, in ms since 1970.
+   */
   stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }
 }
 
@@ -218,7 +231,8 @@ export interface RespServerState {
   readonly top: (done: (report: object) => void) => void
   readonly debugCommands: boolean
   /**
-   * The session is on the cluster port, so its commands are redirected to the owner of their keys.
+   * True if the client is connected to the port for Redis Cluster clients, so that its commands are
+   * redirected to the primary of their keys.
    */
   readonly cluster: boolean
   readonly pause: Pause | null
@@ -240,7 +254,7 @@ export class Session implements Requester, ErrorCounter {
   readonly id: number
   /** The protocol over which the commands arrive. */
   readonly via: 'resp' | 'http'
-  /** `host:port` of the client, and of this member. */
+  /** The client's address and this member's address, each as `host:port`. */
   readonly address: string
   readonly localAddress: string
   /** When the connection was accepted, by `Clock.now`. */
@@ -265,10 +279,13 @@ export class Session implements Requester, ErrorCounter {
   libName = ''
   libVersion = ''
   noEvict = false
-  /** Reads do not count as accesses for eviction (CLIENT NO-TOUCH). */
+  /**
+   * True after CLIENT NO-TOUCH ON: the client's reads then do not count as accesses for eviction.
+   */
   noTouch = false
   /**
-   * Which members must have stored a write of this client before it is acknowledged (CLIENT ACK).
+   * The acknowledgement mode of this client's writes (CLIENT ACK): which members must have stored a
+   * write before the client gets the reply.
    */
   ack: AckMode
   /**
@@ -300,18 +317,21 @@ export class Session implements Requester, ErrorCounter {
   lastCommand = ''
   /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
   answering: { readonly name: string } | null = null
-  /** True if a script has returned the last error reply, so its code may mean anything. */
+  /**
+   * True if the last error reply came from a script. Its error code then says nothing about the
+   * state of the server, because a script can return any code.
+   */
   lastErrorIsOfScript = false
   commands = 0
   watches: Watch[] = []
   /**
-   * The keys of a WATCH command in progress whose versions still have to be requested from the
-   * cache.
+   * While a WATCH command is in progress, this list holds those of its keys whose versions have not
+   * been requested from the cache yet.
    */
   keysToWatch: Buffer[] = []
   /**
-   * The memory, in bytes, of the keys of a WATCH command in progress whose versions have not
-   * arrived yet.
+   * While a WATCH command is in progress, this is the memory, in bytes, of those of its keys whose
+   * versions have not been read yet.
    */
   #expectedBytes = 0
   /** The total length of all watched keys, and that of the names of all subscriptions, in bytes. */
@@ -328,9 +348,9 @@ export class Session implements Requester, ErrorCounter {
    */
   unconfirmedSince: number | null = null
   /**
-   * If no replica confirmed the writes during the last WAIT, this is the cluster time of the first
-   * of those writes, so that another WAIT can ask about them again. The client's next write resets
-   * this field to `null`.
+   * Lets a client repeat a WAIT for the same writes. If no replica confirmed the writes during the
+   * last WAIT, this field has the cluster time of the first of them. The client's next write resets
+   * the field to `null`.
    */
   askedSince: number | null = null
   /** `null` unless CLIENT TRACKING is on. */
@@ -463,10 +483,10 @@ export class Session implements Requester, ErrorCounter {
   }
 
   /**
-   * Sends the notification MOVING, as Redis does, if the member is stopping and the client has
-   * asked to be notified. MOVING has the seconds until the connection is closed. After half of that
-   * time, the client opens a new connection and lets its commands on the old one finish, so that
-   * the close interrupts no request.
+   * Sends the maintenance notification MOVING, as Redis does, if this member is stopping and the
+   * client has asked to be notified. The notification states in how many seconds the connection
+   * will be closed. After half of that time, the client opens a new connection and lets its
+   * commands on the old one finish, so that the close interrupts no request.
    */
   tellOfStop(): void {
     const { closesAtMs, clock } = this.server

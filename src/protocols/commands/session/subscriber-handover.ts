@@ -2,10 +2,10 @@
  * Subscriber handover: keeps messages from being lost while the subscribers of a stopping member
  * connect to another one.
  *
- * Pub/Sub stores nothing, so all members hold back PUBLISH and PUBSUB before these connections are
- * closed. They continue when the other members have gained as many subscriptions as were ended, or
- * after `HOLD_MS`. A script cannot wait, so its messages are queued. Keyspace notifications are not
- * held back.
+ * Pub/Sub stores nothing, so all members hold back PUBLISH and PUBSUB before the stopping member
+ * disconnects its subscribers. The commands continue when the remaining members have gained as many
+ * subscriptions as the stopping member has lost, or after `HOLD_MS`. A script cannot wait, so its
+ * messages are queued. Keyspace notifications are not held back.
  */
 import type { Cache, Cluster, MemberCall } from '../../../cache/cache.ts'
 import type { Clock, Timer } from '../../../lib/clock.ts'
@@ -47,7 +47,8 @@ export class SubscriberHandover {
   readonly #clock: Clock
   readonly #subscribers: Subscribers
   /**
-   * For each stopping member that has asked to hold back messages, the timer that ends the hold.
+   * A stopping member asks the others to hold back Pub/Sub messages while its subscribers
+   * reconnect. This map has the timeout of each such request, keyed by the stopping member's name.
    */
   readonly #holds = new Map<string, Timer>()
   readonly #queue: (() => void)[] = []
@@ -77,8 +78,9 @@ export class SubscriberHandover {
     }
     this.#queue.push(send)
     this.#queuedBytes += bytes + MESSAGE_OVERHEAD_BYTES
-    // If the queue is too large, flush it, but not synchronously. The caller may be a script, and
-    // the queued commands would overwrite the reply buffer that all scripts share.
+    // If too many bytes of messages are held back, publish them, but not synchronously. The caller
+    // may be a script, and the queued PUBLISH commands would overwrite the reply buffer that all
+    // scripts share.
     if (this.#queuedBytes > MAX_QUEUED_BYTES) this.#clock.soon(() => this.sendQueue())
   }
 
@@ -89,9 +91,10 @@ export class SubscriberHandover {
   }
 
   /**
-   * Moves the subscribers of this stopping member to other members: holds back publishing in the
-   * cluster, calls `disconnect` to close their connections, and calls `done` when they have
-   * subscribed elsewhere. Each callback is called once, within `HOLD_MS`.
+   * Moves the subscribers of this stopping member to other members, in three steps. First, all
+   * members are told to hold back PUBLISH. Then `disconnect` is called to close the subscribers'
+   * connections. Finally, `done` is called when the subscribers have subscribed elsewhere. Each
+   * callback is called once, within `HOLD_MS`.
    */
   run(disconnect: () => void, done: () => void): void {
     const cluster = this.#cluster
@@ -114,8 +117,9 @@ export class SubscriberHandover {
     const awaitCount = (wanted: number): void =>
       count((elsewhere) => (elsewhere >= wanted ? finish() : this.#clock.after(POLL_MS, () => awaitCount(wanted))))
     const deadline = this.#clock.after(HOLD_MS, finish)
-    // Count the subscriptions in the cluster before disconnecting, to know later when all are back.
-    // The round trip also lets messages that are already in flight reach the subscribers.
+    // Count the subscriptions in the whole cluster before disconnecting the subscribers. When the
+    // count is back at this value, they have all resubscribed. The round trip for counting also
+    // gives messages that are already in flight time to reach the subscribers.
     tell(true, () =>
       count((elsewhere) => {
         const total = elsewhere + this.#subscribers.count()

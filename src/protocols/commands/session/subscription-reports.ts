@@ -1,9 +1,11 @@
 /**
- * Subscription reports: the subscriptions of the whole cluster, for PUBSUB. Each member knows only
- * those of its own clients, so every report asks the others.
+ * Subscription reports: collects the subscriptions of the whole cluster for the PUBSUB command.
+ * Each member knows only the subscriptions of its own clients, so every PUBSUB call asks the other
+ * members.
  *
- * Members report all names, because they do not know who asks. The command hides the names that its
- * user must not see. Lists of names are built and read in time slices.
+ * The members return all channel and pattern names, because they do not know which user is asking.
+ * The PUBSUB command then hides the names that its user must not see. Lists of names are built and
+ * read in time slices.
  */
 import type { Cluster, MemberCall } from '../../../cache/cache.ts'
 import { ByteReader, ByteWriter } from '../../../lib/bytes.ts'
@@ -79,8 +81,8 @@ export class SubscriptionReports {
 
   /**
    * Lists the subscribed channels or patterns of this member and of `members`, as latin1 strings
-   * without duplicates. The iterator yields `null` for each name that it skips, so that the caller
-   * can still pause a long listing.
+   * without duplicates. The iterator yields `null` in place of each duplicate or non-matching name,
+   * so that the caller can yield to the event loop even during a long stretch of such names.
    */
   names(query: NameQuery, members: readonly string[], done: Done<Iterable<string | null>>): void {
     this.#cluster.ask(members, NAMES, query, (error, reports) => {

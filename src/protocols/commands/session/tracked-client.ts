@@ -2,9 +2,9 @@
  * TrackedClient: the settings of CLIENT TRACKING of one connection, and its reads whose replies
  * were not written yet.
  *
- * The report of a change can overtake the reply of a read that another member executes: the client
- * would drop its copy, and then store the old value. So the invalidation is repeated after the
- * reply.
+ * If another member executes a read, an invalidation of the key can reach the client before the
+ * reply of that read. The client would then drop its cached copy first, and cache the old value
+ * afterwards. To prevent that, the invalidation is sent again after the reply.
  */
 import type { User } from '../../../access/index.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -101,7 +101,10 @@ export class TrackedClient {
     return this.options.noLoop ? `${this.session.cache.topology.self} ${this.session.id}` : ''
   }
 
-  /** Starts the tracked read of a command. Returns `null` if the command is not tracked. */
+  /**
+   * Starts recording the keys that the client's next command reads, for CLIENT TRACKING. Returns
+   * the record, or `null` if the command's reads are not tracked.
+   */
   begin(): TrackedRead | null {
     this.#current = this.keepsReplies ? { keys: new Set(), changed: new Set() } : null
     if (this.#current !== null) this.#reads.add(this.#current)
@@ -116,9 +119,9 @@ export class TrackedClient {
   }
 
   /**
-   * Call this after the reply of a tracked read was written. If a key changed during the read, its
-   * invalidation is sent again, because the client may have received the first one before the old
-   * value.
+   * Ends a tracked read. Call this after its reply was written. If a key changed during the read,
+   * the key's invalidation is sent again, because the first invalidation may have reached the
+   * client before the reply with the old value.
    */
   end(read: TrackedRead): void {
     this.#reads.delete(read)
@@ -131,7 +134,10 @@ export class TrackedClient {
     this.#send(keys)
   }
 
-  /** Whether the user may read the key now. */
+  /**
+   * Whether the tracked client's user currently has read permission for the key, so that an
+   * invalidation may reveal the key's name.
+   */
   mayKnow(key: string): boolean {
     const { user } = this.session
     return user !== null && (user.readsAllKeys || user.mayRead(Buffer.from(key, 'latin1')))
@@ -179,8 +185,9 @@ export function userOf({ user }: TrackedSession): string {
 }
 
 /**
- * Sends an invalidation. Returns false if the receiver has gone, or has another user. A receiver
- * with another user may still have the old values, so it gets null in place of the keys.
+ * Sends an invalidation to `receiver`. Returns false if the receiver has disconnected, or is now
+ * logged in as someone other than `user`. In the latter case it may still have cached values but
+ * must not see key names, so it is told to drop all cached values instead.
  */
 export function deliver(
   receiver: TrackedSession | undefined,

@@ -29,7 +29,10 @@ export const KEYS_BEFORE_LAST: KeyRange = [1, -2, 1]
 export const PAIRED_KEYS: KeyRange = [1, -1, 2]
 /** One key that follows the name of a subcommand, as in OBJECT ENCODING. */
 export const SUBCOMMAND_KEY: KeyRange = [2, 2, 1]
-/** The number of keys is an argument (`movablekeys`). */
+/**
+ * The placeholder key range for commands whose number of keys is given by a `numkeys` argument.
+ * Redis flags such commands as `movablekeys`.
+ */
 export const COUNTED_KEYS: KeyRange = [0, 0, 0]
 
 /**
@@ -55,8 +58,8 @@ export const MOVED_KEYS: KeySpec = [...TWO_KEYS, READS | WRITES, WRITES]
 export const COPIED_KEYS: KeySpec = [...TWO_KEYS, READS, WRITES]
 
 /**
- * Returns a function that builds rows for commands without keys, with the given group and
- * complexity.
+ * Returns a function that builds the command table's rows for commands without keys. All these rows
+ * get the given group and complexity.
  */
 export function directRows(
   group: CommandRow['group'],
@@ -116,9 +119,9 @@ export function replyWritten(reply: ReplyWriter, { written }: Outcome): void {
 }
 
 /**
- * Calls `start`, and writes the reply with `write` when `start` passes a result to its callback,
- * synchronously or later. Commands use callbacks instead of promises, because an atomic script
- * needs the reply synchronously.
+ * Runs the possibly asynchronous function `start`, and passes its result to `write`, which writes
+ * the reply. `start` delivers the result through a callback instead of a promise, because an atomic
+ * script needs the reply synchronously.
  */
 export function replyWhen<T = void>(
   call: Call,
@@ -158,7 +161,10 @@ export function finishWithError(later: DeferredReply, error: CacheError): void {
   later.finish()
 }
 
-/** Returns the row of a container: a command with subcommands, such as CLIENT. */
+/**
+ * Returns the command table's row for a container command, that is, a command with subcommands,
+ * such as CLIENT.
+ */
 export function containerRow(
   name: string,
   group: CommandRow['group'],
@@ -172,7 +178,10 @@ export function containerRow(
   return { name, arity: -2, flags: [], keys: NO_KEY, group, summary, since, complexity, syntax, action }
 }
 
-/** The subcommand HELP. `lines` describe the other subcommands in the format of Redis. */
+/**
+ * Returns the command table's row for the HELP subcommand of a command such as CLIENT. `lines` is
+ * the help text, which describes the other subcommands in the format of Redis.
+ */
 export function helpRow(
   container: string,
   group: CommandRow['group'],

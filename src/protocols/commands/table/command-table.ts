@@ -22,8 +22,8 @@ export class ResolvedCommand {
   readonly id: number
   readonly action: Action
   /**
-   * The number of arguments, or the negated minimum if it varies. The count includes the command's
-   * name, and for a subcommand both names, such as CLIENT and KILL.
+   * The arity as in Redis: the number of arguments, or -N for at least N arguments. The count
+   * includes the command's name, and for a subcommand both names, such as CLIENT and KILL.
    */
   readonly arity: number
   readonly writes: boolean
@@ -40,8 +40,8 @@ export class ResolvedCommand {
   readonly isBatched: boolean
   /**
    * True if the command is a single operation that never copies a collection, and so takes little
-   * time. A connection may execute several such commands before it checks whether to yield to the
-   * event loop.
+   * time. A connection may therefore execute several such commands before it checks whether to
+   * yield to the event loop.
    */
   readonly isCheap: boolean
   /** True if the command is in the ACL category `dangerous`. */
@@ -96,7 +96,10 @@ export class CommandTable {
     this.#top = top
   }
 
-  /** Commands without their subcommands, in the order of the rows. */
+  /**
+   * The top-level commands, that is, all commands except subcommands, in the order of the command
+   * table.
+   */
   get top(): readonly ResolvedCommand[] {
     return this.#top
   }
@@ -183,8 +186,8 @@ export class UnknownCommandError extends ReplyError {
 function unknownCommand(args: Arguments): UnknownCommandError {
   const name = untilZero(args, 0, SHOWN_BYTES)
   const reason = whyUnsupported(name.toLowerCase())
-  // Begin the error like that of Redis, because client libraries recognize an unsupported command
-  // by these words.
+  // Start the message with the same words as the unknown-command error of Redis, because client
+  // libraries recognize an unsupported command by them.
   if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`)
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {

@@ -73,8 +73,8 @@ export interface CommandRow {
   /** Which arguments are keys, and what the command does with them. See `reads` in builders.ts. */
   readonly keys: KeySpec
   /**
-   * The index of the `numkeys` argument, which the keys follow. The positions in `keys` are then
-   * ignored.
+   * For commands with a `numkeys` argument: the index of that argument. The keys come directly
+   * after it, and the positions in the field `keys` are ignored.
    */
   readonly keyCountAt?: number
   /**
@@ -119,7 +119,10 @@ export interface CommandRow {
 
 export type Action = OneOperation | ManyOperations | AtomicCommand | SessionCommand | SubcommandTable
 
-/** A command that consists of one operation of the cache. This hot path allocates nothing. */
+/**
+ * A command that consists of a single cache operation, such as GET. Such commands are the hot path,
+ * and executing them allocates nothing.
+ */
 export interface OneOperation {
   readonly kind: 'one'
   /** Fills in the operation. Its bytes may be views of the arguments. Throws `ReplyError`. */
@@ -148,7 +151,7 @@ export interface SavedOutcome extends Outcome {
  */
 export type PlainAccess = 'get' | 'set'
 
-/** A command of several operations. */
+/** A command that consists of several cache operations, such as MGET or DEL. */
 export interface ManyOperations {
   readonly kind: 'many'
   /**
@@ -162,9 +165,9 @@ export interface ManyOperations {
    */
   readonly plain?: PlainAccess
   /**
-   * Returns the operations, whose bytes may be views of the arguments. Throws `ReplyError`. A
-   * command that writes and is not atomic checks its arguments against `limits`, so that it writes
-   * nothing if one of them is refused.
+   * Returns the command's operations, which may refer to the bytes of the arguments without copying
+   * them. Throws `ReplyError`. A non-atomic write such as MSET checks all its arguments against
+   * `limits` here, so that one oversized argument fails the command before any key is written.
    */
   readonly prepare: (args: Arguments, limits: Limits) => Operation[]
   /**
@@ -184,9 +187,9 @@ export interface AtomicCommand {
   readonly kind: 'atomic'
   /**
    * Executes operations on the keys of the command without interruption, and writes one reply. The
-   * cache may call this function again if the writes were not stored. `execute` throws a
-   * `CacheError` if an operation fails. The outcome that `execute` returns is valid until its next
-   * call.
+   * cache may discard the writes and call this function again, so the function must be safe to
+   * repeat. `execute` throws a `CacheError` if an operation fails. The outcome that `execute`
+   * returns is valid until its next call.
    */
   readonly run: (
     args: Arguments,
@@ -210,14 +213,17 @@ export interface AtomicCommand {
 }
 
 /**
- * Executes a command that covers all members, such as CLIENT KILL, for the clients of one member
- * (`execute/member-commands.ts`). `self` is the client that sent the command, or `null` if that
- * client is connected to another member. The function may throw `ReplyError` only before it has
- * changed anything.
+ * The share of one member in a cluster-wide command such as CLIENT KILL: the function executes the
+ * command for that member's own clients (`execute/member-commands.ts`). `self` is the client that
+ * sent the command, or `null` if that client is connected to another member. The function may throw
+ * `ReplyError` only before it has changed anything.
  */
 export type MemberPart = (args: Arguments, server: RespServerState, self: Session | null) => string
 
-/** A command on the session or on the whole cache. */
+/**
+ * A command that does not operate on individual keys, but on the client's session or on the whole
+ * cache, such as SELECT or FLUSHALL.
+ */
 export interface SessionCommand {
   readonly kind: 'direct'
   readonly run: (call: Call) => void
@@ -255,8 +261,9 @@ export interface Call {
   /** True if a script has called the command. */
   readonly isOfScript?: boolean
   /**
-   * Defers the reply. The returned arguments stay valid until `finish`. The next command of the
-   * client is executed after `finish`.
+   * Makes the command's reply asynchronous. The command must call `finish` on the returned object
+   * when it has written the reply. Until then, the arguments in that object stay valid, and the
+   * client's next command waits.
    */
   later(): DeferredReply
 }

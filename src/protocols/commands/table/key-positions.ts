@@ -12,8 +12,8 @@ type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | '
 const MAX_STREAMS_AT = 17
 
 /**
- * Returns the index of the next key argument after `i`, or 0 after the last one. Pass 0 for the
- * first key. O(1).
+ * Returns the index of the next key argument after argument `i`, or 0 if there is no further key.
+ * To get the first key, pass 0 as `i`. O(1).
  */
 export function keyAfter(
   { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts, readsStreams }: Keys,

@@ -30,7 +30,10 @@ const IN_REDIS_WORDS: ReadonlySet<ErrorCode> = new Set([
 /** The error reply of Redis Cluster for keys in different slots. */
 export const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot"
 
-/** Memory that an operation in progress and its outcome use in addition to their bytes. */
+/**
+ * The memory, in bytes, that an operation in progress and its outcome use in addition to their keys
+ * and values.
+ */
 export const OPERATION_OVERHEAD_BYTES = 400
 /**
  * An upper bound for the bytes that RESP adds around a value: the length line and the line ends.

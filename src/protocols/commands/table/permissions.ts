@@ -73,8 +73,8 @@ export function denialOf(user: User, command: ResolvedCommand, args: Arguments):
 }
 
 /**
- * Returns the index of the first key argument that the ACL denies, or 0. A pattern of SORT counts
- * as denied, because it can name any key.
+ * Returns the index of the first key argument that the ACL denies, or 0 if it denies none. A BY or
+ * GET pattern of SORT counts as denied, because it can refer to any key.
  */
 function deniedKey(user: User, command: ResolvedCommand, args: Arguments): number {
   for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))

@@ -6,7 +6,7 @@ import { patternArgument } from './name-argument.ts'
 
 const DEFAULT_COUNT = 10
 
-/** An empty cursor is 0, as in Redis. */
+/** Matches a valid cursor. An empty cursor is valid too and means 0, as in Redis. */
 const CURSOR = /^\d{0,15}$/
 /** The exclusive upper limit for a cursor. */
 const CURSOR_END = 2 ** 48

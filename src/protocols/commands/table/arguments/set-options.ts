@@ -111,7 +111,8 @@ export function replySet(reply: ReplyWriter, outcome: Outcome, args: Arguments):
     else if (args.is(i, 'XX')) refused = !outcome.existed
     else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION') || args.is(i, 'IFLEASE')) {
       refused = !outcome.written
-      // Skip the expected value, which could look like an option.
+      // Skip the argument of this condition (a value, version or lease token), because it could be
+      // mistaken for an option.
       i++
     }
   }

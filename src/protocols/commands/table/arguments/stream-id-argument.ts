@@ -1,4 +1,7 @@
-/** The IDs of entries of streams: `ms-sequence`, or only `ms`. All functions throw `ReplyError`. */
+/**
+ * Parses the IDs of stream entries, which have the form `ms-sequence` or only `ms`. The functions
+ * throw `ReplyError` for an invalid ID.
+ */
 import { MAX_ID_PART, streamId } from '../../../../model/stream-id.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
@@ -17,8 +20,9 @@ function textOf(args: Arguments, i: number): string {
 }
 
 /**
- * Parses a stream ID into 16 bytes. `missingSequence` completes an ID without a sequence number. If
- * `mayBeOpen`, `ms-*` is valid too, and yields only the 8 bytes of the milliseconds.
+ * Parses a stream ID into 16 bytes. An ID without a sequence number gets `missingSequence` as its
+ * sequence number. If `mayBeOpen` is true, the form `ms-*` is valid too, and the result then has
+ * only the 8 bytes of the milliseconds.
  */
 function parse(text: string, missingSequence: bigint, mayBeOpen: boolean = false): Buffer {
   const [, first, second, star] = ID.exec(text) ?? []
@@ -28,7 +32,7 @@ function parse(text: string, missingSequence: bigint, mayBeOpen: boolean = false
   return star === undefined ? streamId(ms, sequence) : streamId(ms, 0n).subarray(0, 8)
 }
 
-/** Whether the argument has the form of an ID. */
+/** Whether argument `i` has the form of a stream ID. */
 export function isId(args: Arguments, i: number): boolean {
   return args.length(i) <= MAX_ID_LENGTH && ID.test(args.text(i, 'latin1'))
 }
@@ -42,14 +46,20 @@ export function newIdArgument(args: Arguments, i: number): Buffer {
   return args.is(i, '*') ? Buffer.alloc(0) : parse(textOf(args, i), 0n, true)
 }
 
-/** The next ID (`step` 1) or the one before (-1). `null` if there is none. */
+/**
+ * Returns the stream ID that directly follows `id` (`step` 1) or precedes it (`step` -1). Returns
+ * `null` if `id` is already the highest or lowest possible ID.
+ */
 export function adjacentId(id: Buffer, step: 1n | -1n): Buffer | null {
   if (id.equals(step > 0 ? HIGHEST_ID : LOWEST_ID)) return null
   const number = (id.readBigUInt64BE(0) << 64n) + id.readBigUInt64BE(8) + step
   return streamId(number >> 64n, number & MAX_ID_PART)
 }
 
-/** Parses the first or last ID of a range. `-` and `+` are valid too, and `(` excludes the ID. */
+/**
+ * Parses the start or end of a range of stream IDs. `-` and `+` stand for the lowest and the
+ * highest ID, and a leading `(` makes the bound exclusive.
+ */
 export function boundArgument(args: Arguments, i: number, bound: 'start' | 'end'): Buffer {
   const text = textOf(args, i)
   if (text === '-' || text === '+') return text === '-' ? LOWEST_ID : HIGHEST_ID

@@ -1,6 +1,7 @@
 /**
- * Helpers for commands on collections: their arguments become a command of `src/collections`, which
- * the primary of the key executes, and its results become a reply.
+ * Helpers for the Redis commands on collections. Each Redis command is translated into an internal
+ * collection command (`src/collections`), which the primary of the key executes. The results of
+ * that internal command are then translated into the reply.
  */
 
 import type { Execute } from '../../../../cache/cache.ts'
@@ -98,9 +99,10 @@ export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: re
 }
 
 /**
- * Replaces the key in argument `i` by the collection that the command `code` creates, as a part of
- * an atomic command. If the collection is empty, the key is deleted. Returns the number of items.
- * `event` is the keyspace event to report for the write.
+ * Builds a new collection with the collection command `code`, and stores it under the key in
+ * argument `i`, replacing any old value. If the collection is empty, the key is deleted instead.
+ * Returns the number of items. `event` is the keyspace event to report for the write. For use
+ * within an atomic command.
  */
 export function storeCollection(
   execute: Execute,

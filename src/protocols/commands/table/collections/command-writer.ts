@@ -1,14 +1,18 @@
 /**
- * Command writer: encodes commands for `src/collections`, one after the other, in blocks of memory.
+ * Command writer: encodes the internal commands of `src/collections`. Consecutive commands are
+ * packed into one shared block of memory.
  *
- * An operation refers to its encoded bytes, and may be executed much later. So a block is never
- * reused: when it is full, a new one is allocated.
+ * An operation keeps a reference to its encoded command, and may be executed much later. So a block
+ * is never overwritten: when it is full, a new block is allocated.
  */
 import type { Operation } from '../../../../cache/operation.ts'
 import { type CommandCode, putString, stringBytes } from '../../../../collections/index.ts'
 
 const BLOCK_BYTES = 64 * 1024
-/** Longer commands get a buffer of their own, so that they do not use up the shared block. */
+/**
+ * An encoded command that is longer than this gets a buffer of its own, so that it does not use up
+ * the block of memory that short commands share.
+ */
 const MAX_SHARED_BYTES = 4096
 
 const ZERO = 0x30
@@ -60,7 +64,10 @@ export class CommandWriter {
     return this
   }
 
-  /** Ends the command, which becomes the value of the operation. */
+  /**
+   * Finishes encoding the current command, and stores the encoded bytes as the value of
+   * `operation`.
+   */
   end(operation: Operation): Operation {
     if (this.#buffer === this.#block) this.#used = this.#at
     return operation.setValue(this.#buffer, this.#start, this.#at)
@@ -68,7 +75,8 @@ export class CommandWriter {
 }
 
 /**
- * The maximum number of bytes that `smallInteger` appends, and the number that `double` appends.
+ * Encoded sizes, for the size estimate that `CommandWriter.begin` takes: the maximum size of a
+ * small integer (0 to 99), and the size of a score.
  */
 export const SMALL_INTEGER_BYTES: number = stringBytes(2)
 export const SCORE_BYTES: number = stringBytes(DOUBLE_BYTES)

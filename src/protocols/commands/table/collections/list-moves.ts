@@ -1,4 +1,7 @@
-/** Commands on several lists, and those that wait for an element. */
+/**
+ * The list commands that involve several lists, such as LMOVE and LMPOP, and the blocking ones,
+ * such as BLPOP.
+ */
 import type { Execute } from '../../../../cache/cache.ts'
 import { type CommandCode, ListCommand, type StringReader } from '../../../../collections/index.ts'
 import type { Arguments } from '../../arguments.ts'

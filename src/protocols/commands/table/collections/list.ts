@@ -47,7 +47,10 @@ function replyFirst(reply: ReplyWriter, outcome: Outcome): void {
   else reply.nil()
 }
 
-/** LPOS: the options become the arguments of `ListCommand.Positions`. */
+/**
+ * The action of LPOS. It parses the options RANK, COUNT and MAXLEN, and passes their values to the
+ * internal command `ListCommand.Positions`.
+ */
 const POSITIONS: OneOperation = {
   kind: 'one',
   prepare: (args, operation) => {

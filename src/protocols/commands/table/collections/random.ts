@@ -1,6 +1,6 @@
 /**
- * SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. The command carries a random seed to the member
- * that has the key, which chooses the items.
+ * SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. This member draws a random seed and sends it with
+ * the command. The member that stores the key uses the seed to choose the items.
  */
 import type { Operation } from '../../../../cache/operation.ts'
 import { type CommandCode, ItemPart } from '../../../../collections/index.ts'
@@ -13,8 +13,9 @@ import { prepareStrings, replyString, resultsOf } from './actions.ts'
 
 const COUNT_AT = 2
 /**
- * The limit for the absolute value of a negative count. A negative count allows repeated items, so
- * the size of the collection does not limit the size of the reply.
+ * The limit for the absolute value of a negative count in SRANDMEMBER and similar commands. A
+ * negative count allows repeated items, so without this limit even a small collection could produce
+ * a huge reply.
  */
 const MAX_REPETITIONS = 1_000_000
 

@@ -10,7 +10,10 @@ import { scanOptions } from '../arguments/scan-options.ts'
 import type { OneOperation } from '../command.ts'
 import { prepareStrings, resultsOf, writeStrings } from './actions.ts'
 
-/** A higher COUNT is reduced to this value, because a page is read without interruption. */
+/**
+ * The maximum COUNT for HSCAN, SSCAN and ZSCAN. A higher COUNT is reduced to it, because a page is
+ * read without yielding to the event loop.
+ */
 const MAX_COUNT = 1000
 /**
  * The maximum length of a MATCH pattern. The glob matcher (`lib/glob.ts`) would match nothing with

@@ -8,7 +8,10 @@ import { countArgument } from '../arguments/integer-argument.ts'
 export interface PopOptions {
   /** The index of the argument after the last key. */
   readonly keysEnd: number
-  /** True if the client gave the second of the two directions: RIGHT or MAX. */
+  /**
+   * True if the client's direction argument is RIGHT (for LMPOP) or MAX (for ZMPOP). False for LEFT
+   * or MIN.
+   */
   readonly isSecond: boolean
   readonly count: number
 }

@@ -106,7 +106,10 @@ function compare<T extends string | number>(one: T, other: T): number {
   return one < other ? -1 : one > other ? 1 : 0
 }
 
-/** Sorts by weight. `weightOf` returns a number as text, or with `isAlpha` any text. */
+/**
+ * Sorts the elements of SORT by their weights. `weightOf` returns the weight of an element as text.
+ * Weights are compared as strings if `isAlpha` is true, and as numbers otherwise.
+ */
 function inOrder(elements: readonly string[], isAlpha: boolean, weightOf: Lookup): string[] {
   const weighed = elements.map((element) => {
     const text = weightOf(element)

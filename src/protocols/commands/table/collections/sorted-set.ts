@@ -107,7 +107,10 @@ export function replyScored(reply: ReplyWriter, outcome: Outcome): void {
   writeScored(reply, resultsOf(outcome), reply.protocol === 2)
 }
 
-/** ZSCAN returns scores as strings, in RESP3 too. */
+/**
+ * Writes the elements and scores of a ZSCAN page. The scores are strings even in RESP3, which has a
+ * type for doubles.
+ */
 function writeScanned(reply: ReplyWriter, results: StringReader): void {
   reply.array(results.count())
   while (results.hasMore) {

@@ -1,9 +1,10 @@
 /**
  * EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page.
  *
- * A page is a copy of whole slots, and may be too large for one reply. This member then keeps the
- * unsent rest of the page, and returns a cursor with which the client fetches that rest. So a value
- * of any size is exported as it was at one moment, and is encoded in short steps.
+ * A page is a copy of the entries of one or more whole slots, so it may be too large for one reply.
+ * This member then keeps the unsent rest of the page, and returns a cursor with which the client
+ * fetches that rest. So a value of any size is exported as it was at one moment, and is encoded in
+ * short steps.
  */
 import { randomUUID } from 'node:crypto'
 import type { SlotPage } from '../../../../cache/cache.ts'
@@ -31,12 +32,13 @@ const REPLY_BYTES = 128 * 1024
 const PART_OVERHEAD_BYTES = 64
 const TAG_OVERHEAD_BYTES = 8
 /**
- * EXPORT keeps a page in memory until all of it has been sent. While the kept pages total this many
- * bytes, no further page is read.
+ * A page of EXPORT that needs several replies stays in memory until the client has fetched all of
+ * it. No new page is read while such pages total this many bytes or more.
  */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024
 /**
- * The unsent rest of an EXPORT page is dropped if the client does not request it within this time.
+ * If a page of EXPORT does not fit into one reply, the server keeps the remainder for the client's
+ * next call. The remainder is dropped if that call does not come within this time.
  */
 const KEPT_MS = 10_000
 /**
@@ -45,14 +47,16 @@ const KEPT_MS = 10_000
  */
 const REST = 'rest-'
 
-/** A part of the value of an entry. */
+/** One piece of an exported entry. EXPORT splits a large value into several pieces. */
 interface Part {
   readonly entry: Entry
   readonly bytes: Buffer
   readonly isLast: boolean
 }
 
-/** The parts of a page that were not sent to the client yet. */
+/**
+ * The remainder of an EXPORT page: the pieces of values that have not been sent to the client yet.
+ */
 interface Rest {
   readonly parts: Iterable<Part>
   /** The cursor of the next page, which the client receives after the last part of this page. */
@@ -113,8 +117,8 @@ function* stringInParts(value: Buffer): Generator<Buffer, void, undefined> {
 }
 
 /**
- * Replies with as many parts of a page as fit into one reply. If parts remain, they are kept in
- * `rests` under a new cursor.
+ * Writes a reply of EXPORT with as many pieces of the page as fit. If pieces remain, they are
+ * stored in the map `rests` under a new cursor, with which the client fetches them.
  */
 function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: DeferredReply): void {
   const parts: Part[] = []

@@ -3,9 +3,9 @@
  *
  *     u8 type | value | u16 version, little-endian | u64 CRC-64 of everything before
  *
- * Written values have the plain types, which all versions of Redis since 4.0 can read, and streams
- * since 5.0, or since 7.0 with consumer groups. The types of Redis 2.6 to 7.2 can be read, except
- * for modules.
+ * DUMP writes only the plain RDB types, which Redis can read since version 4.0. A dumped stream
+ * needs Redis 5.0, or 7.0 if it has consumer groups. RESTORE reads the RDB types of Redis 2.6 to
+ * 7.2, except for those of modules.
  */
 
 import {
@@ -49,8 +49,9 @@ import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
  */
 export const MAX_LOADED_ITEMS = 250_000
 /**
- * A group, a consumer, and each of the two records of a pending entry count as this many items,
- * because they take that much longer to load.
+ * Parts of a stream's consumer groups take longer to load than ordinary items. So each group, each
+ * consumer, and each of the two records of a pending entry counts as this many items toward the
+ * item limit of RESTORE.
  */
 const GROUP_PART_ITEMS = 10
 
@@ -63,7 +64,7 @@ const FOOTER_BYTES = 2 + CHECKSUM_BYTES
 const TYPE_STRING = 0
 const TYPE_LIST = 1
 const TYPE_SET = 2
-/** A sorted set with its scores as text. */
+/** The RDB type of a sorted set whose scores are stored as text. */
 const TYPE_OLD_SORTED_SET = 3
 const TYPE_HASH = 4
 const TYPE_SORTED_SET = 5
@@ -92,7 +93,10 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
   Stream: TYPE_STREAM,
 })
 
-/** The size of the parts that `dumpInParts` yields. Only the last part can be larger. */
+/**
+ * A long value is serialized in parts of this many bytes (`dumpInParts`). Only the last part can be
+ * larger.
+ */
 export const PART_BYTES: number = 16 * 1024
 
 /** Returns the value of an entry as DUMP does. O(n). */
@@ -187,11 +191,14 @@ export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION
 
 class ValueLoader {
   readonly reader: ByteReader
-  /** The items, as arguments of the command that adds them. */
+  /**
+   * The items that have been read from the dumped value, encoded as the arguments of the collection
+   * command that will add them to the new collection.
+   */
   readonly #items = new ByteWriter()
   /**
-   * How many more bytes of strings the value may have after decompression. The payload's size is no
-   * bound, because compressed strings can expand greatly.
+   * The remaining budget, in bytes, for the decompressed strings of the value being restored.
+   * Limiting the size of the payload is not enough, because compressed strings can expand greatly.
    */
   #bytesLeft = MAX_COLLECTION_BYTES
   #itemsLeft = MAX_LOADED_ITEMS

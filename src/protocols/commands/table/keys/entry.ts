@@ -7,7 +7,7 @@
  * JSON.
  *
  * GETENTRY also returns the version, which is the entity tag of HTTP. `SET ... IFVERSION` and
- * DELIFVERSION write only if the entry still has it.
+ * DELIFVERSION take effect only if the entry still has that version.
  */
 import { Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import { NEVER, ValueKind } from '../../../../model/entry.ts'

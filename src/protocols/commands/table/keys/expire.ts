@@ -55,7 +55,10 @@ function expire(format: ExpiryFormat, command: string): OneOperation {
   }
 }
 
-/** Returns the action of TTL or a variant. `amount` converts the expiry time to the reply. */
+/**
+ * Returns the action of TTL or one of its variants, such as PTTL. The function `amount` converts
+ * the key's expiry time to the number in the reply.
+ */
 function look(amount: (expiresAtMs: number, nowMs: number) => number): OneOperation {
   return {
     kind: 'one',

@@ -34,7 +34,7 @@ function databaseArgument(args: Arguments, i: number): number {
   return Number(database)
 }
 
-/** MOVE: RENAME to the same key of another database. */
+/** Prepares MOVE as a rename operation that keeps the key's name but changes its database. */
 function prepareMove(args: Arguments, operation: Operation): void {
   withValue(on(operation, Op.Rename, args, 1), args, 1)
   operation.condition = Condition.IfAbsent

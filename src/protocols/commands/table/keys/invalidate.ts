@@ -1,4 +1,4 @@
-/** INVALIDATE: throws away all entries that belong together. A command of Jackdaw. */
+/** INVALIDATE, a command of Jackdaw: deletes all entries with a given tag or key prefix. */
 
 import type { FlushResult, KeyGroup } from '../../../../cache/cache.ts'
 import type { Done } from '../../../../model/errors.ts'
@@ -9,7 +9,10 @@ import { finishWithError, NO_KEY } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { NO_PERMISSION } from '../permissions.ts'
 
-/** Parses `PREFIX prefix` or `TAG tag ...`. The user must be allowed to write all such keys. */
+/**
+ * Parses the arguments `PREFIX prefix` or `TAG tag ...` of INVALIDATE. Throws `ReplyError` unless
+ * the user has write permission for every key that they could match.
+ */
 function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup {
   if (args.is(at, 'TAG')) {
     if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
@@ -46,7 +49,8 @@ function runInvalidate(call: Call): void {
       return
     }
     const { unreached } = result
-    // Do not change the text of this error: clients recognise the error by it.
+    // Do not change the text of the error reply below, because client libraries parse it to learn
+    // which members were not reached.
     if (unreached.length === 0) later.reply.ok()
     else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
     later.finish()

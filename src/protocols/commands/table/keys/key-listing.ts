@@ -1,9 +1,9 @@
 /**
  * KeyList: collects keys in byte order for KEYS and SEARCH, with their values if they are wanted.
  *
- * The keys are stored as encoded bulk strings, so they take little memory, which is limited. Other
- * clients are served between two pages and, if the filter is slow, within a page. The listing ends
- * if the client disconnects.
+ * The keys are stored as encoded bulk strings to save memory, and the size of the list is limited.
+ * Other clients are served between two pages and, if the filter is slow, within a page. The listing
+ * ends if the client disconnects.
  */
 import type { User } from '../../../../access/index.ts'
 import type { ScanQuery } from '../../../../cache/cache.ts'
@@ -67,7 +67,8 @@ class KeyList {
 }
 
 /**
- * Returns a filter for the keys that the user may read. Unlike in Redis, listings hide the others.
+ * Returns a filter that accepts only the keys that the user may read. Commands that list keys use
+ * it to hide all other keys, which Redis does not do.
  */
 export function readableBy(user: User | null): (entry: Pick<Entry, 'key' | 'keyStart' | 'keyEnd'>) => boolean {
   if (user?.readsAllKeys === true) return () => true
@@ -92,7 +93,10 @@ function gatherer(
   }
 }
 
-/** Lists keys of `Cache.local` without interruption. The list is valid until the next write. */
+/**
+ * Lists the matching keys among those that this member stores (`Cache.local`), without yielding to
+ * the event loop. The list is valid until the next write.
+ */
 export function listLocalKeys(
   { cache, session }: Pick<Call, 'cache' | 'session'>,
   prefix: Buffer,
@@ -104,8 +108,8 @@ export function listLocalKeys(
 }
 
 /**
- * Calls `done` with the keys at the end of the listing, or when a limit is reached. `done` is not
- * called if the client disconnects.
+ * Lists the matching keys of the cluster, and passes them to `done` when the listing is complete or
+ * has reached a limit. `done` is not called if the client disconnects.
  */
 export function listKeys(
   { cache, session }: Pick<Call, 'cache' | 'session'>,

@@ -1,6 +1,7 @@
 /**
- * Commands on all keys. KEYS reads them in byte order from the literal prefix of its pattern, and
- * returns all of them or an error. SCAN reads them in the order of slots, page by page.
+ * Commands on the whole keyspace. KEYS reads the keys in byte order, starting at the literal prefix
+ * of its pattern, and returns either all matches or an error. SCAN reads the keys in the order of
+ * their slots, page by page.
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
@@ -42,7 +43,8 @@ export function literalPrefix(pattern: Buffer): Buffer {
 }
 
 /**
- * Returns the suffix that all matching keys have. It is empty if the pattern has classes or
+ * Returns the literal text after the last wildcard of a glob pattern, with which all matching keys
+ * must end. The result is empty if the pattern has no wildcard, or has character classes or
  * escapes.
  */
 export function literalSuffix(pattern: Buffer): Buffer {
@@ -91,7 +93,8 @@ function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) 
 type LocalCall = Omit<Call, 'later'>
 
 /**
- * Collects the matching keys of `Cache.local`. Returns a function that writes them as the reply.
+ * Collects the matching keys among those that this member stores (`Cache.local`). Returns a
+ * function that writes them as the reply.
  */
 function localKeys(call: LocalCall, pattern: Buffer | null, type: string | null): () => void {
   const prefix = literalPrefix(pattern ?? NO_BYTES)

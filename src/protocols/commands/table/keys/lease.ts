@@ -1,7 +1,8 @@
 /**
- * Commands of Jackdaw against cache stampedes (see `protocols/requests/lease-reads.ts`). The client
- * with the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
- * commands of its connection start without waiting for it. BGETLEASE blocks the connection.
+ * The lease commands of Jackdaw, which prevent cache stampedes (see
+ * `protocols/requests/lease-reads.ts`). On a miss, one client gets a lease on the key, computes the
+ * value, and stores it with `SET ... IFLEASE`. GETLEASE never blocks, so the next commands of its
+ * connection start without waiting for it. BGETLEASE blocks the connection.
  */
 
 import { Op } from '../../../../cache/operation.ts'

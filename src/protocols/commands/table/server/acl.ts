@@ -1,6 +1,6 @@
 /**
- * ACL: shows users and their permissions. All members read their users from the same file.
- * Subcommands that change users are refused, because they would affect only one member.
+ * ACL: shows users and their permissions. Subcommands that change users are refused, because they
+ * would affect only one member, and all members must have the users of the same ACL file.
  */
 import { randomBytes } from 'node:crypto'
 import { CATEGORIES, type Category, READS, type User, WRITES } from '../../../../access/index.ts'
@@ -47,7 +47,10 @@ const row = directRows('server', (name) =>
   name === 'GENPASS' || name === 'WHOAMI' ? 'O(1)' : 'O(N) with N users, commands or entries.',
 )
 
-/** Returns the row of ACL. `rows` returns all commands, including this one. */
+/**
+ * Returns the command table's row for ACL. The function `rows` returns the rows of all commands,
+ * including ACL itself.
+ */
 export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
   let table: CommandTable | undefined
   return containerRow('ACL', 'server', '6.0.0', 'Container for commands about users and permissions.', [

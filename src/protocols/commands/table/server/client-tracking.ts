@@ -1,6 +1,6 @@
 /**
- * The subcommands of CLIENT for caches in the memory of clients: TRACKING, CACHING, GETREDIR and
- * TRACKINGINFO. Errors are those of Redis 7.2.
+ * The subcommands of CLIENT for client-side caching: TRACKING, CACHING, GETREDIR and TRACKINGINFO.
+ * Errors are those of Redis 7.2.
  */
 
 import { Op } from '../../../../cache/operation.ts'

@@ -247,9 +247,9 @@ function maxStale({ args, session, reply }: Call): void {
 }
 
 /**
- * CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported, with which a notification
- * names no new address. The client may connect through a Kubernetes Service or a proxy, so the
- * member does not know which addresses the client can reach.
+ * Executes CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported, which means that a
+ * notification does not tell the client where to reconnect. The member could not name a usable
+ * address, because the client may connect through a Kubernetes Service or a proxy.
  */
 function hearMoves({ args, session, reply }: Call): void {
   const hears = readSwitch(args, 2)
@@ -316,7 +316,9 @@ function readType(args: Arguments, i: number): ClientType {
   throw new ReplyError(`ERR Unknown client type '${args.text(i)}'`)
 }
 
-/** CLIENT KILL at one member. Returns the number of closed connections. */
+/**
+ * Executes CLIENT KILL for the clients of this member. Returns the number of closed connections.
+ */
 function kill(args: Arguments, server: RespServerState, self: Session | null): string {
   const isAddress = args.count === 3
   if (!isAddress && args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)

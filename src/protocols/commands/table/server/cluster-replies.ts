@@ -2,10 +2,11 @@
  * Replies that describe the cluster: CLUSTER SLOTS, SHARDS, NODES and INFO as in Redis 7, and
  * OWNERS, the primary of each slot in one byte.
  *
- * Each member is primary of some slots and replica of others. Clients allow one role for each
- * address, so all members are listed as masters, and no replicas. CLUSTER COPIES lists the
- * replicas. Addresses have the port for cluster clients. Each reply is rendered once for each
- * snapshot and protocol.
+ * Each member is primary of some slots and replica of others. Redis Cluster clients allow only one
+ * role for each address, so these replies list all members as masters and show no replicas. Only
+ * CLUSTER COPIES shows the replicas. Each address has the member's port for cluster clients. A
+ * reply is rendered once for each snapshot of the cluster state and each protocol version, and then
+ * cached.
  */
 
 import { createHash } from 'node:crypto'
@@ -83,8 +84,9 @@ export class RenderedReply {
 }
 
 /**
- * Returns a view of the cluster in which one member owns all slots: the primary of the unsharded
- * database 0. That member has all keys, so cluster clients should send it every command.
+ * Returns a view of the cluster in which all slots belong to one member, the primary of the
+ * unsharded database 0. That member stores all keys of the database, so cluster clients should send
+ * every command there.
  */
 function asOneShard(snapshot: ClusterSnapshot): ClusterSnapshot {
   const range = snapshot.ranges.find(({ to }) => to >= UNSHARDED_SLOT) as SlotRange
@@ -134,15 +136,15 @@ export const SHARDS = new RenderedReply((reply, snapshot) => {
     reply.text('health')
     reply.text(share.length === 0 && member.state === 'alive' ? 'loading' : HEALTH[member.state])
     if (member.zone === '') continue
-    // The field has the name that Valkey uses.
+    // Report the member's zone under the same field name as Valkey does.
     reply.text('availability-zone')
     reply.text(member.zone)
   }
 })
 
 /**
- * The maximum number of members that CLUSTER OWNERS can list. It encodes the owner of each slot in
- * one byte, and 0 means that the slot has no owner.
+ * The maximum number of members that CLUSTER OWNERS can list. Its reply encodes the primary of each
+ * slot in one byte, and the value 0 is reserved for slots without a primary.
  */
 const MAX_OWNERS = 255
 
@@ -169,9 +171,9 @@ export const OWNERS = new RenderedReply((reply, snapshot) => {
 })
 
 /**
- * The reply of CLUSTER COPIES. For each member that is alive and not stopping: run ID, zone, and a
- * bit for each slot that it has as primary or in-sync replica. The lowest bit of the first byte is
- * slot 0.
+ * The reply of CLUSTER COPIES. It lists each member that is alive and not stopping, with its run
+ * ID, its zone and a bitmap of slots. A bit is set if the member is the primary or an in-sync
+ * replica of that slot. The lowest bit of the first byte is slot 0.
  */
 export const COPIES = new RenderedReply((reply, { members, ranges }) => {
   const holders = members.filter(({ state, leaving }) => state === 'alive' && !leaving)
@@ -251,7 +253,9 @@ interface OwnedRange {
   readonly owner: string
 }
 
-/** Returns the slot ranges that have an owner. Adjacent ranges with the same owner are merged. */
+/**
+ * Returns the slot ranges that have a primary. Adjacent ranges with the same primary are merged.
+ */
 function ownedRanges(ranges: readonly SlotRange[]): readonly OwnedRange[] {
   const owned: OwnedRange[] = []
   for (const { from, to, owner } of ranges) {

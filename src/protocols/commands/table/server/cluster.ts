@@ -1,7 +1,7 @@
 /**
- * CLUSTER, ASKING, READONLY and READWRITE, for clients that send each key to its member. Clients
- * switch to cluster mode if CLUSTER SLOTS, SHARDS or NODES succeeds, so the port for standalone
- * clients refuses these.
+ * CLUSTER, ASKING, READONLY and READWRITE: the commands for Redis Cluster clients, which send each
+ * command directly to the primary of its key. The port for standalone clients refuses CLUSTER
+ * SLOTS, SHARDS and NODES, because some clients switch to cluster mode if one of these succeeds.
  */
 import { SLOT_COUNT, slotIn } from '../../../../model/slot.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'

@@ -30,7 +30,10 @@ const HELP = [
   '    Return the names of commands.',
 ]
 
-/** Returns the row of COMMAND. `rows` returns the whole table, including this command. */
+/**
+ * Returns the command table's row for the command COMMAND. The function `rows` returns the whole
+ * table, including that row.
+ */
 export function commandCommand(rows: () => readonly CommandRow[]): CommandRow {
   return {
     name: 'COMMAND',
@@ -152,7 +155,7 @@ function writeInfo(reply: ReplyWriter, each: CommandRow, fullName: string): void
   const categories = categoriesOf(each)
   reply.set(categories.length)
   for (const category of categories) reply.simple(`@${category}`)
-  // The list of command tips, which Redis has for proxies, is empty.
+  // Write an empty list of command tips. In Redis, these tips are hints for proxies.
   reply.array(0)
   writeKeySpecs(reply, each)
   const children = subcommandsOf(each)

@@ -186,8 +186,9 @@ function auth(call: Call): void {
 }
 
 /**
- * Logs the client in, and returns true. For a wrong password, it throws `ReplyError`, or returns
- * false and sends the error after a delay that slows down guessing.
+ * Logs the client in and returns true if the password is correct. A wrong password is reported in
+ * one of two ways: the function throws `ReplyError`, or it returns false and sends the error later,
+ * after a delay that slows down password guessing.
  */
 function logIn(call: Call, name: string, password: Buffer): boolean {
   const { session } = call

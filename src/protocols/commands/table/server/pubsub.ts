@@ -1,7 +1,8 @@
 /**
- * The Pub/Sub commands. The cache sends messages to the other members; `PubSub` has the
- * subscriptions of this one. PUBSUB covers the whole cluster. On the cluster port, it covers this
- * member, as in Redis Cluster.
+ * The Pub/Sub commands. The cache forwards published messages to the other members, and the class
+ * `PubSub` keeps the subscriptions of this member's clients. The command PUBSUB reports on the
+ * whole cluster, except on the port for cluster clients, where it covers only this member, as in
+ * Redis Cluster.
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import { ByteWriter } from '../../../../lib/bytes.ts'
@@ -306,8 +307,8 @@ function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): 
 }
 
 /**
- * Returns the subscription count for a confirmation. As in Redis, shard channels are counted apart
- * from channels and patterns.
+ * Returns the number of subscriptions to report in the reply to SUBSCRIBE, UNSUBSCRIBE and their
+ * variants. As in Redis, shard channels are counted separately from channels and patterns.
  */
 function countOf({ shardChannels, subscriptions }: Session, kind: Kind): number {
   return kind === SHARD_CHANNELS ? shardChannels.size : subscriptions - shardChannels.size

@@ -23,8 +23,8 @@ import type { Call, CommandFlag, CommandRow } from '../command.ts'
 const MAX_PATTERNS = 256
 
 /**
- * How long INFO waits for the other members to count their keys before it leaves out the Keyspace
- * section. The limit does not apply if the client has asked for that section by name.
+ * The timeout for counting the keys of all members for INFO. If it expires, INFO omits the Keyspace
+ * section. There is no such timeout if the client has asked for that section by name.
  */
 const MAX_KEYSPACE_MS = 500
 
@@ -66,7 +66,10 @@ const row = directRows('server', () => 'O(1)')
 
 const NO_PERSISTENCE = 'ERR this member keeps its data in memory only: see the option dataDir'
 
-/** Returns the row of a Redis command that has no meaning here. It always fails with `reason`. */
+/**
+ * Returns the command table's row for a Redis command that does not apply to Jackdaw. The command
+ * always replies with an error that gives `reason`.
+ */
 function failing(name: string, arity: number, syntax: string, since: string, reason: string): CommandRow {
   const flags: readonly CommandFlag[] = name === 'SAVE' || name === 'SHUTDOWN' ? [...ADMIN, 'no_multi'] : ADMIN
   return row(name, arity, flags, `Always fails: ${reason}.`, syntax, since, () => {
@@ -216,10 +219,10 @@ function time({ cache, reply }: Call): void {
 }
 
 /**
- * WAIT. The slots that a client writes to are only recorded after its first WAIT. So that first
- * WAIT covers all slots, which takes longer but is correct. If a slot has had a failover since the
- * client's first unconfirmed write, that write may be lost. WAIT then returns 0 until the client
- * writes again.
+ * Executes WAIT. The server starts to record which slots a client writes to only after the client's
+ * first WAIT. That first WAIT therefore waits for the replicas of all slots, which is slower but
+ * correct. If a slot has had a failover since the client's first unconfirmed write, that write may
+ * be lost, so WAIT returns 0 until the client writes again.
  */
 function wait(call: Call): void {
   const { args, session, cache } = call

@@ -1,9 +1,9 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The executor queues and executes the commands.
  *
- * WATCH stores the version of each key, also of a missing one. EXEC requires that the version is
- * unchanged, and the primary checks that within the transaction. So no client has to be notified of
- * changes.
+ * WATCH records the current version of each key, even if the key does not exist. EXEC requires that
+ * the version is unchanged, and the primary checks that within the transaction. So no client has to
+ * be notified of changes.
  */
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import type { CacheError } from '../../../../model/errors.ts'
@@ -15,7 +15,10 @@ import { errorText } from '../outcome-reply.ts'
 
 /** Limit for the watched keys of one client. */
 const MAX_WATCHES = 10_000
-/** One WATCH command has at most this many reads of key versions in flight at a time. */
+/**
+ * WATCH reads the current version of each of its keys. At most this many of those reads are in
+ * flight at a time.
+ */
 const WATCHES_IN_FLIGHT = 128
 const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
 
@@ -131,8 +134,9 @@ function watch(call: Call): void {
     later?.finish()
   }
   const proceed = (): void => {
-    // Avoid recursion: the read of a local key calls back synchronously from within the loop below,
-    // and that loop goes on with the next key anyway.
+    // Return if this function was re-entered. That happens because the read of a local key calls
+    // back synchronously from the loop below. The outer loop starts the next read anyway, so no
+    // recursion is needed.
     if (isStarting) return
     isStarting = true
     // Start no further read after a failure: it would only delay the error reply.

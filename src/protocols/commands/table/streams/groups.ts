@@ -28,7 +28,10 @@ import {
   writeInteger,
 } from './replies.ts'
 
-/** A placeholder for the current time in a group command. The primary fills in the time. */
+/**
+ * The empty argument that stands for the current time in a command on a consumer group. The key's
+ * primary replaces it with the time when it executes the command.
+ */
 const NOW = NO_BYTES
 const DEFAULT_CLAIMS = 100
 /** The limit of Redis for COUNT of XAUTOCLAIM. */
@@ -193,7 +196,8 @@ const autoClaim = refusable(
 
 /**
  * Returns the `prepare` function for a subcommand of XGROUP that takes a group name and optionally
- * a consumer name. The values in `first` are passed to the collection command before these names.
+ * a consumer name. The internal command `code` receives the values of the list `first` as its first
+ * arguments, followed by those names.
  */
 function onNames(code: GroupCommand, first: readonly Buffer[] = []): OneOperation['prepare'] {
   return (args, operation) => void prepareList(args, operation, 2, code, first, 3)

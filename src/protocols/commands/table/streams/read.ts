@@ -100,7 +100,10 @@ function prepareLast(args: Arguments, keyAt: number, idAt: number): Operation {
     : prepareStrings(args, new Operation(), keyAt, StreamCommand.LastId)
 }
 
-/** Returns the ID after which XREAD reads. `last` has the results of `prepareLast`. */
+/**
+ * Returns the stream ID after which XREAD starts to read. For the special IDs `$` and `+`, it is
+ * derived from `last`, the result of reading the end of the stream (`prepareLast`).
+ */
 function startOf(args: Arguments, idAt: number, last: StringReader): Buffer {
   if (args.is(idAt, '$')) return last.bytes()
   if (args.is(idAt, '+')) return (last.hasMore && adjacentId(last.bytes(), -1n)) || LOWEST_ID
@@ -187,9 +190,9 @@ const readGroup: AtomicCommand = {
         leftBytes -= entries.remainingBytes
         found.push([keysAt + i, Buffer.from(entries.rest())])
       } catch (error) {
-        // If entries of earlier streams have already been marked as delivered, reply with them
-        // instead of the error, because the consumer would otherwise never see them. The stream
-        // whose read failed is unchanged.
+        // Reading this stream has failed, which leaves it unchanged. But if XREADGROUP has already
+        // marked entries of earlier streams as delivered, reply with those entries instead of the
+        // error. Otherwise the consumer would never see them.
         if (leftBytes === MAX_RESULT_BYTES || !(error instanceof CacheError)) throw error
         break
       }

@@ -1,4 +1,4 @@
-/** Parts of the replies about streams. They are read from the results of a command. */
+/** Helpers that turn the results of internal stream commands into RESP replies. */
 import { refusalOf, StreamRefusal, StringReader } from '../../../../collections/index.ts'
 import { formatStreamId } from '../../../../model/stream-id.ts'
 import type { Arguments } from '../../arguments.ts'

@@ -200,8 +200,9 @@ function replyBitCount(reply: ReplyWriter, outcome: Outcome, args: Arguments): v
 }
 
 /**
- * Whether both positions of BITCOUNT are negative and in the wrong order. The range is then empty,
- * even if both would be clamped to the first position.
+ * Whether the start and the end of a BITCOUNT range are both negative, with the start after the
+ * end. Such a range is empty, even if clamping to the value's length would turn both into position
+ * 0.
  */
 function isBackwards(args: Arguments): boolean {
   const [first, last] = [integerArgument(args, 2), integerArgument(args, 3)]

@@ -1,5 +1,6 @@
 /**
- * GETEX: a GET without options, otherwise an EXPIRE that returns the value.
+ * GETEX. Without options, it is executed like GET. With an option, it is executed like an EXPIRE
+ * that also returns the value.
  *
  * Redis checks the options first, then whether the key exists, and the expiry value last. So an
  * invalid expiry value turns the operation into a read, and the reply is an error only if the key

@@ -1,6 +1,7 @@
 /**
  * Commands on HyperLogLogs, which are strings: see `rdb/hyperloglog.ts`. PFCOUNT computes its
- * estimate each time. Redis also stores it in the value, which would make each read a write.
+ * estimate each time. Redis caches the estimate in the value, but here that would turn each read
+ * into a write.
  */
 import type { Execute } from '../../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op, Operation } from '../../../../cache/operation.ts'

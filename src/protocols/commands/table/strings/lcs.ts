@@ -30,7 +30,10 @@ interface Options {
   minMatchLength: number
 }
 
-/** Bytes `aFirst` to `aLast` of `a` equal bytes `bFirst` to `bLast` of `b`. */
+/**
+ * A match in the result of LCS: the bytes `aFirst` to `aLast` of the first value equal the bytes
+ * `bFirst` to `bLast` of the second value.
+ */
 interface Match {
   readonly aFirst: number
   readonly aLast: number
@@ -99,8 +102,9 @@ function lengths(a: Buffer, b: Buffer): Uint16Array | Uint32Array {
 }
 
 /**
- * Follows the subsequence through the table from its end, and calls `met` for each pair of equal
- * bytes.
+ * Backtracks through the dynamic programming table of LCS, from the ends of `a` and `b` to their
+ * starts. For each byte of the common subsequence, it calls `met` with the byte's positions in `a`
+ * and `b`.
  */
 function walkBack(a: Buffer, b: Buffer, table: ArrayLike<number>, met: (i: number, j: number) => void): void {
   const width = b.length + 1

@@ -1,9 +1,9 @@
 /**
  * Commands on several keys.
  *
- * MSETNX is one transaction. MSET and DEL are one atomic unit on a single member, and otherwise one
- * for each slot. MSET validates all pairs before it writes the first one. The other commands read
- * each key independently.
+ * MSETNX is one transaction. MSET and DEL are atomic as a whole if the cluster has a single member,
+ * and otherwise atomic within each slot. MSET validates all pairs before it writes the first one.
+ * The other commands read each key independently.
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import { Condition, Flag, type Flags, Op, Operation, type Outcome } from '../../../../cache/operation.ts'

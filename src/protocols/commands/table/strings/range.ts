@@ -22,7 +22,8 @@ function prepareSetRange(args: Arguments, operation: Operation): void {
   if (offset < 0) throw new ReplyError('ERR offset is out of range')
   const length = args.length(3)
   withValue(on(operation, Op.SetRange, args, 1), args, 3)
-  // An empty value writes nothing, whatever the offset.
+  // SETRANGE with an empty value writes nothing, so its offset need not be checked against the size
+  // limit.
   if (length === 0) return
   if (offset > MAX_STRING_BYTES - length) {
     throw new ReplyError(STRING_TOO_LONG)
