@@ -48,7 +48,10 @@ export interface RespCounters {
 }
 
 export interface ConnectionContext extends CommandContext {
-  /** All connections share this batch, because it is filled and executed within one call. */
+  /**
+   * The batch into which consecutive commands are parsed. All connections can share it, because it
+   * is filled and executed synchronously.
+   */
   readonly batch: ParsedBatch
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
@@ -73,8 +76,9 @@ const UNAUTHENTICATED_IDLE_MS = 10_000
  */
 const MAX_WAITING_INPUT_BYTES = 64 * 1024
 /**
- * The limit for the bytes of Pub/Sub messages that are held back so that the reply of the current
- * command is sent first. Above the limit, the messages are sent without waiting for that reply.
+ * While a command is in progress, Pub/Sub messages for its client can be held back so that the
+ * command's reply is sent first. If the held messages exceed this many bytes, they are sent without
+ * waiting for the reply.
  */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
@@ -105,8 +109,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #working = false
   #scheduled = false
   /**
-   * True if the last command has finished asynchronously and no further input is waiting. The
-   * execution loop (`#work`) is then skipped, and `sendReplies` does its cleanup instead.
+   * True if the client's last command has finished asynchronously and no further input is waiting.
+   * There is then nothing to execute, so the execution loop (`#work`) is not scheduled, and
+   * `sendReplies` does the cleanup that the loop would have done.
    */
   #isAnswered = false
   /**
@@ -129,8 +134,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
   /**
-   * True if the last socket read filled the read buffer, so that another read may follow in the
-   * same event-loop turn.
+   * True if the last socket read filled the whole read buffer, so that Node may read this socket
+   * again in the same event-loop turn.
    */
   #lastReadFull = false
   /**
@@ -144,9 +149,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** When the state became `ended`, by `Clock.now`. */
   #endedMs = 0
   /**
-   * The sequence number of the command that was only partly received at the last timeout check, and
-   * the time when a check first saw that command. They detect a command that takes too long to
-   * arrive.
+   * These two fields detect a command that takes too long to arrive. The first is the sequence
+   * number of the command that was incomplete at the last periodic timeout check. The second is the
+   * time at which a check first found that command incomplete.
    */
   #partialCommand: number | null = null
   #partialSinceMs = 0
@@ -155,7 +160,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * the next check, the client is still reading.
    */
   #sentBytes = 0
-  /** Total bytes that the reply writer has passed to `take`. */
+  /**
+   * The total bytes of replies that the reply writer has flushed to this connection (through
+   * `take`).
+   */
   #takenBytes = 0
   /**
    * The bytes of push messages, such as Pub/Sub messages, that were written since the socket's
@@ -172,7 +180,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#timeSlice = new TimeSlice(context.server.clock)
     this.session = new Session({
       id,
-      // A socket that is already closed has no address.
+      // The fallbacks are needed because a socket that is already closed has no address.
       address: formatAddress(socket.remoteAddress ?? '?', socket.remotePort ?? 0),
       localAddress: formatAddress(socket.localAddress ?? '?', socket.localPort ?? 0),
       local: isSameMachine(socket.remoteAddress, socket.localAddress),
@@ -188,7 +196,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
-    // Errors need no handling, because 'close' follows each of them.
+    // Ignore socket errors, because a 'close' event follows each of them.
     socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
   }
@@ -282,8 +290,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   replied(room: Room): void {
     if (!room.isTaken) return
-    // Pass a long reply to the socket before releasing the memory reserved for it. Only bytes in
-    // the socket are charged to the client, so the reply would otherwise be counted nowhere.
+    // If the reply is long, pass it to the socket before releasing its memory reservation. After
+    // the release, only bytes in the socket are charged to the client, so a reply that stayed in
+    // the reply buffer would not be counted anywhere.
     if (room.bytes > SLAB_BYTES || (this.#writer?.length ?? 0) > SLAB_BYTES) this.#writer?.flush()
     room.release()
   }
@@ -312,7 +321,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   destroy(): void {
-    // Send the buffered replies first, because they may acknowledge writes.
+    // Send the buffered replies before destroying the socket, because they may acknowledge writes
+    // that have already been executed.
     if (!this.#working) this.#writer?.flush()
     this.#state = 'closed'
     this.session.gone = true
@@ -378,8 +388,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   evict(reason: string): void {
     if (this.#state === 'closed') return
-    // If the client has unread replies or a command in progress, the error could not be sent next,
-    // so close the connection without it.
+    // Send the reason as an error reply only if it would be the next thing that the client reads.
+    // If the client has unread replies or a command in progress, destroy the connection without an
+    // error reply.
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
   }
@@ -501,8 +512,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   #writePooled(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    // Node calls the callback asynchronously, so `isFree` is set by then. When it runs, the socket
-    // no longer uses the buffer, even if the write has failed.
+    // Node always calls this write callback asynchronously, so the constant `isFree` below has been
+    // assigned when the callback runs. By then the socket no longer uses the buffer, even if the
+    // write has failed.
     socket.write(buffer.subarray(0, end), () => {
       if (!isFree) buffers.release(buffer)
     })
@@ -566,7 +578,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#work(true)
   }
 
-  /** A client that reads its replies is not idle, however slowly it reads. */
+  /**
+   * Resets the idle time if the socket has sent more bytes since the last check. A client that is
+   * still reading its replies must not be closed as idle, however slowly it reads.
+   */
   #recordOutputProgress(nowMs: number): void {
     if (this.#socket.writableLength === 0) return
     const sent = sentBytes(this.#socket)
@@ -601,9 +616,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * The bytes of output that wait for the client to read. Over TLS, a small amount counts as 0:
-   * even short writes complete only in a later event-loop turn, and no event signals their
-   * completion.
+   * The bytes of output that the client has not read yet. Over TLS, an amount below the socket's
+   * high-water mark counts as 0. TLS completes even short writes only in a later event-loop turn,
+   * and no 'drain' event would signal their completion.
    */
   get #unsentBytes(): number {
     const { writableLength, writableNeedDrain } = this.#socket
@@ -729,10 +744,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Pauses reading (backpressure) while this member is behind with the client's input. Unread
-   * replies must not pause reading, because a client that writes its whole pipeline before it reads
-   * would deadlock. A blocked command such as BLPOP must not pause it either: a paused socket does
-   * not notice a disconnect, so the command would pop an item that nobody receives.
+   * Pauses reading (backpressure) while too much of the client's input is waiting to be executed.
+   * Unread replies must not pause reading, because a client that writes its whole pipeline before
+   * it reads would deadlock. A blocked command such as BLPOP must not pause reading either: a
+   * paused socket does not notice a disconnect, so the command would pop an item that nobody
+   * receives.
    */
   #updateReading(): void {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
@@ -779,9 +795,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Frees the memory of a closed connection immediately. The socket's 'close' event would be too
-   * late: it comes only after all other connections have been read, and their input may have
-   * exceeded the memory limit by then.
+   * Frees the memory of a closed connection immediately, without waiting for the socket's 'close'
+   * event. That event comes only after Node has read from all other sockets, and by then their
+   * input may have pushed the clients over their memory limit.
    */
   #release(): void {
     this.#dropInput()

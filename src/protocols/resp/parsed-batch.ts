@@ -17,7 +17,10 @@ import { denialOf } from '../commands/table/permissions.ts'
 import { argument, type BatchLimits, type OperationParser } from './wire/batch-parser.ts'
 import type { Parser } from './wire/parser.ts'
 
-/** Commands with more arguments or bytes are executed on their own. */
+/**
+ * A command with more arguments or more bytes than these limits is not added to a batch, but
+ * executed on its own.
+ */
 const MAX_ARGUMENTS = 99
 const MAX_COMMAND_BYTES = 4096
 
@@ -86,7 +89,8 @@ export class ParsedBatch extends OperationBatch implements CommandBatch, Operati
       if (error instanceof ReplyError) return -1
       throw error
     }
-    // A batch cannot wait for replicas.
+    // Leave the command out of the batch if its write must be acknowledged by replicas, because a
+    // batch is executed synchronously and cannot wait for them.
     if (operation.ack !== AckMode.Local) return -1
     this.keyStart[i] = operation.keyStart
     this.keyEnd[i] = operation.keyEnd

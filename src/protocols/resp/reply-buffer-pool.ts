@@ -2,12 +2,13 @@
  * ReplyBufferPool: reply buffers that all connections share.
  *
  * A connection borrows a buffer for its first reply, and sends the replies at the end of the
- * event-loop turn, as Redis does. They then leave in one write. The writes of all connections
- * follow each other without a pause, so a client on the same machine is woken once.
+ * event-loop turn, as Redis does. All replies of a connection then leave in one write. The writes
+ * of all connections follow each other without a pause, so a client on the same machine is woken
+ * once.
  *
- * If all buffers are borrowed, the replies are sent early. Allocating more would be expensive: the
- * garbage collector counts the bytes of buffers and would mark the whole heap every few hundred
- * allocations.
+ * If all buffers are borrowed, the replies are sent early. Allocating more buffers would be
+ * expensive, because their bytes count toward the garbage collector's threshold and would trigger a
+ * full collection every few hundred allocations.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { NOWHERE } from '../commands/execute/buffered-reply.ts'
@@ -15,8 +16,8 @@ import { type Protocol, type ReplySink, ReplyWriter } from '../commands/reply-wr
 
 export const SLAB_BYTES = 64 * 1024
 /**
- * The pool keeps at most this many reply buffers. Further buffers are allocated only while more
- * connections than that are writing, and are dropped afterwards.
+ * The pool keeps at most this many reply buffers. If more connections than that are writing replies
+ * at the same time, extra buffers are allocated and dropped after use.
  */
 const MAX_SLABS = 64
 

@@ -8,8 +8,8 @@
  * A member stops in two steps. `drain()` notifies the clients that asked for maintenance
  * notifications; the others are served as before, because the protocol has no way to ask a client
  * to leave. `close()` accepts no more connections and closes the existing ones between two
- * commands, a few at a time, so that the clients do not all reconnect at the same moment.
- * Subscribers go first (`session/subscriber-handover.ts`).
+ * commands, a few at a time, so that the clients do not all reconnect at the same moment. The
+ * connections of Pub/Sub subscribers are closed first (`session/subscriber-handover.ts`).
  */
 
 import { once } from 'node:events'
@@ -84,9 +84,9 @@ export interface RespServerOptions {
   readonly maxRequestBytes: number
   readonly clientMemory: ClientMemory
   readonly tls?: ClientTls | undefined
-  /** TLS of the port for cluster clients. */
+  /** The TLS settings of the port for Redis Cluster clients. */
   readonly clusterTls?: ClientTls | undefined
-  /** The IDs of clients are above this number. Default: 0. */
+  /** The offset for client IDs: this server assigns only IDs above this number. Default: 0. */
   readonly clientIdBase?: number
   /** Whether the DEBUG command is enabled. */
   readonly debugCommands: boolean
@@ -150,7 +150,7 @@ const SOCKET_OPTIONS = {
 export class RespServer {
   readonly #options: RespServerOptions
   readonly #server: Server
-  /** Accepts cluster clients. */
+  /** The TCP server that listens on the port for Redis Cluster clients. */
   readonly #clusterServer: Server
   readonly #connections = new Map<number, Connection>()
   readonly #sessions = new Map<number, Session>()
@@ -271,8 +271,8 @@ export class RespServer {
   }
 
   /**
-   * Listens on a second port for cluster clients, which are redirected to the owner of their keys.
-   * Call `listen` first.
+   * Listens on a second port, for Redis Cluster clients, whose commands are redirected to the
+   * primary of their keys. Call `listen` first.
    */
   listenForClusterClients(host: string, port: number): Promise<number> {
     return this.#listen(this.#clusterServer, host, port)
@@ -492,9 +492,9 @@ export class RespServer {
   }
 
   /**
-   * Closes up to `count` connections that have no command in progress. It skips connections that
-   * have just popped an item with a blocking command. If `count` is `null`, there is no limit and
-   * these connections are closed too.
+   * Closes up to `count` connections that have no command in progress. A connection that has just
+   * popped an item with a blocking command is spared. If `count` is `null`, every connection
+   * without a command in progress is closed, even one that has just popped an item.
    */
   #closeQuietConnections(count: number | null): void {
     const nowMs = this.#options.clock.now()

@@ -1,11 +1,12 @@
 /**
  * Batch parser: parses consecutive commands together, so that they are looked up and executed
- * together (`Cache.executeBatch`), which halves their cost in pipelines of 16.
+ * together (`Cache.executeBatch`). In pipelines of 16 commands, that halves the cost of each
+ * command.
  *
  * `GET key` and `SET key value`, encoded as every client library does, are most requests to a cache
- * and have the fastest parser. Other commands go to `OperationParser`. The batch ends before
- * anything that does not belong in one, which is left to `Parser`: an option of SET, an inline
- * command, an unusual number, a length over its limit, an incomplete request.
+ * and have the fastest parser. Other commands go to `OperationParser`. A batch ends before any of
+ * the following, which are left to the general `Parser`: an option of SET, an inline command, an
+ * unusual number, a length over its limit, an incomplete request.
  */
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../../model/request-batch.ts'
 
@@ -41,8 +42,8 @@ const NAME_BYTES = 13
 /** The shortest argument is `$0` and an empty string, each with CR LF. */
 const LEAST_ARGUMENT_BYTES = 6
 /**
- * The batch parser handles lengths of at most this many digits. A longer one ends the batch, and
- * its command is left to the general `Parser`.
+ * The maximum number of digits in a RESP length that the batch parser handles. A command with a
+ * longer length ends the batch and is left to the general `Parser`.
  */
 const MAX_DIGITS = 8
 

@@ -6,8 +6,9 @@
  * stopped. So a command of n bytes costs O(n), however it is split. Every length is checked against
  * its limit before memory is allocated.
  *
- * The bytes of a command are valid until the parser continues: a chunk is borrowed, and a large
- * buffer returns to the buffer pool. A command that needs its bytes for longer calls `own`.
+ * The bytes of a command are valid only until the parser continues, because the caller reuses its
+ * chunks and large buffers return to the buffer pool. A command that needs its bytes for longer
+ * calls `own`.
  *
  * A command over a limit is skipped, and `refusal` has its error reply; the next commands are
  * executed. After `MALFORMED` the connection must be closed, because the rest of the input cannot
@@ -23,14 +24,14 @@ import { type BatchLimits, type OperationParser, parseBatch } from './batch-pars
 import { splitWords } from './inline.ts'
 
 export interface ParserLimits {
-  /** Limit for one argument. */
+  /** The size limit for one argument, in bytes. */
   readonly maxBulkBytes: number
   /**
    * The size limit for the payload of RESTORE. It is separate because a dumped value is longer than
    * the value itself. Default: `maxBulkBytes`.
    */
   readonly maxPayloadBytes?: number
-  /** Limit for a whole command. */
+  /** The size limit for a whole command with its arguments, in bytes. */
   readonly maxRequestBytes: number
 }
 
@@ -43,11 +44,12 @@ export const MALFORMED = 2
 export const CROSS_PROTOCOL = 3
 
 /**
- * The parser skips the bytes of an oversized command, up to this many. Beyond that, the command is
- * a protocol error. The number is Redis's limit for one argument.
+ * The parser normally skips an oversized command and continues with the next one. If it would have
+ * to skip more than this many bytes, it reports a protocol error instead. The number is Redis's
+ * size limit for one argument.
  */
 const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
-/** Limit for an inline command. */
+/** The size limit for an inline command, in bytes. */
 const MAX_LINE_BYTES = 64 * 1024
 
 const LF = 0x0a
@@ -99,7 +101,10 @@ export class Parser {
    * which are still needed must be copied first.
    */
   #isBorrowed = false
-  /** Whether `#input` returns to the buffer pool when it has been read. */
+  /**
+   * True if the input buffer was taken from the buffer pool and must be returned when all its input
+   * has been parsed.
+   */
   #isPooled = false
   /**
    * The offset in `#input` of the oldest command whose bytes are still needed: the one that `next`
@@ -116,7 +121,10 @@ export class Parser {
    * argument that is being skipped, the length includes the final CR LF.
    */
   #bulkBytes = -1
-  /** Position up to which the current line was searched for its end. */
+  /**
+   * The input offset up to which the parser has already searched for the end of the current line,
+   * so that the search resumes there when more input arrives.
+   */
   #searchedTo = 0
   /** Length of all skipped arguments of the current command. */
   #skippedBytes = 0
@@ -155,8 +163,8 @@ export class Parser {
   }
 
   /**
-   * Adds the input `piece[0, length)`. The piece is borrowed: call `detach` before it is
-   * overwritten.
+   * Adds the first `length` bytes of `piece` to the parser's input, without copying them if
+   * possible. The caller must call `detach` before it overwrites `piece`.
    */
   push(piece: Buffer, length: number = piece.length): void {
     if (this.#unreadStart === this.#unreadEnd) this.#take(piece, length, true)
@@ -212,7 +220,8 @@ export class Parser {
    * and returns their number. They remain in the input until `passed` is called.
    */
   readBatch(limits: BatchLimits, batch: RequestBatch, operations: OperationParser | null = null): number {
-    // The batch is shared, so it may still have the requests of another connection.
+    // Empty the batch first. All connections share it, so it may still hold the requests of another
+    // connection.
     batch.count = 0
     if (this.#missingArguments >= 0) return 0
     this.#commandStart = this.#unreadStart
@@ -276,8 +285,9 @@ export class Parser {
   }
 
   /**
-   * Reads the first line of a command. If the result is `COMMAND`, `#missingArguments` is set to
-   * the number of arguments that follow, or stays -1 if the line was a complete inline command.
+   * Reads the first line of a command. For a RESP array, it stores the number of arguments that
+   * follow in `#missingArguments`. An inline command is complete after this line, so that field
+   * stays -1. Both cases return `COMMAND`.
    */
   #commandHeader(): number {
     for (;;) {
@@ -324,7 +334,8 @@ export class Parser {
     }
     this.#bulkBytes = length
     if (this.refusal === null) return COMMAND
-    // The argument is skipped, so its final CR LF must be skipped too.
+    // This oversized argument will be discarded, so add the 2 bytes of its final CR LF to the
+    // number of bytes to skip.
     this.#bulkBytes += 2
     this.#skippedBytes += length
     return this.#skippedBytes > MAX_SKIPPED_BYTES ? this.#fail('invalid bulk length') : COMMAND
@@ -389,7 +400,8 @@ export class Parser {
     if (digits > MAX_DIGITS || (digits > 1 && input[first] === ZERO)) return INVALID
     if (at === end) return UNFINISHED
     if (input[at] !== CR || digits === 0 || (negative && value === 0)) return INVALID
-    // The byte after CR is not checked, as in Redis.
+    // Wait for the two bytes of the line end. The second byte is assumed to be LF without a check,
+    // as in Redis.
     if (at + 2 > end) return UNFINISHED
     this.#position = at + 2
     return negative ? NEGATIVE : value
