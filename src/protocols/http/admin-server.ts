@@ -3,7 +3,7 @@
  * them differently from client ports.
  *
  * `/livez` returns 200 while the event loop runs. It checks nothing else, because a restart does
- * not help a member that waits for others. `/readyz` and `/startupz` return the state of the
+ * not help a member that waits for other members. `/readyz` and `/startupz` return the state of the
  * member, 503 with a reason if it is not ready. `/metrics` has the Prometheus text format.
  */
 import type { Clock } from '../../lib/clock.ts'

@@ -5,7 +5,8 @@
  *
  * The limits are those of RESP connections. If a client does not read its responses, its requests
  * are not executed, but its input is still read. Input, the body and output count as client memory,
- * whose limits close the connection. `check` closes a connection that is idle or too slow.
+ * and the connection is closed if it exceeds a memory limit. `check` closes a connection that is
+ * idle or too slow.
  *
  * After a malformed request, the connection drops all further input, because the start of the next
  * request is unknown (request smuggling).
@@ -79,7 +80,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
   readonly account: ClientAccount
-  /** Reserves client memory for a large response, or for the pairs of a large `POST /set`. */
+  /**
+   * The reservation of client memory for the current request. It covers a large response, or the
+   * parsed key-value pairs of a large `POST /set`.
+   */
   readonly room: Room
   /**
    * The client's `User-Agent` and its number of requests, for the list of clients in `GET /top`.
@@ -134,8 +138,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
    */
   #yielded = false
   /**
-   * True if the last read filled the read buffer, so that another read may follow in the same turn
-   * of the event loop.
+   * True if the last socket read filled the whole read buffer, so that Node may read this socket
+   * again in the same turn of the event loop.
    */
   #lastReadFull = false
   /**
@@ -330,8 +334,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     const { socket } = this
     if (start === end || !socket.writable) return true
     const bytes = buffer.subarray(start, end)
-    // Bytes that must queue behind an earlier write are copied, so that the shared response buffer
-    // can be reused. Over TLS, every write is asynchronous and needs the copy.
+    // Copy the bytes if this write must queue behind an earlier one, so that the shared response
+    // buffer can be reused at once. Over TLS, every write is asynchronous and therefore needs the
+    // copy.
     const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)
     // Pass no callback with the data, because Node would schedule a `process.nextTick` for every
     // such write, even one that completes at once.
@@ -429,8 +434,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Takes the next step after a piece of input was parsed: refuses invalid input, completes a body,
-   * or calls the request handler for a new head.
+   * Acts on the parser's state after it has consumed some input. Invalid input is refused, a
+   * complete body is passed to the request handler, and a complete request head starts the handler.
    */
   #advance(): void {
     const { state } = this.#parser
@@ -522,8 +527,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Records activity and schedules further work after an event other than input, such as the end of
-   * a response. The next request starts asynchronously, never on the caller's stack.
+   * Resumes the connection after an event other than new input, such as the end of a response:
+   * resets the idle timer and schedules the parsing of waiting input. The next request always
+   * starts asynchronously, never on the caller's stack.
    */
   #proceed(): void {
     if (this.#working) return

@@ -1,10 +1,11 @@
 /**
- * Exchange: the current request of a connection and its response, as routes see them. It checks the
- * request, logs the client in, and calls the route. Every response is sent through this class,
- * which counts it.
+ * Exchange: the object through which a route sees the current request of a connection and sends its
+ * response. The exchange checks the request, logs the client in, and calls the route. Every
+ * response is sent through this class, so that it is counted in the metrics.
  *
- * A connection serves one request at a time and has one exchange for all of them. So a route must
- * not use the exchange, its operation or the body after the response.
+ * A connection serves one request at a time and reuses one exchange for all of them. So once a
+ * route has responded, it must no longer use the exchange, the exchange's `Operation`, or the
+ * request body.
  */
 import type { User } from '../../access/index.ts'
 import { type Op, Operation, type Requester } from '../../cache/operation.ts'
@@ -88,8 +89,8 @@ export class Exchange implements Requester {
   #query: Query | null = null
   #cache: UserCache | null = null
   /**
-   * The login result (user and permissions) for which the permission-checking wrapper of the cache,
-   * `#cache`, was created.
+   * The login result (user and permissions) that `#cache` was created for. `#cache` is the wrapper
+   * of the cache that checks those permissions.
    */
   #grant: Grant | null = null
   #usesCache = false
@@ -103,7 +104,10 @@ export class Exchange implements Requester {
     connection.lossOfRights = () => (this.#route?.permission == null ? null : (this.#grant?.loss() ?? null))
   }
 
-  /** Begins the request whose head has arrived. */
+  /**
+   * Starts handling a request. The connection calls this function when the request line and headers
+   * have arrived.
+   */
   readonly begin = (): void => {
     const { request, context } = this
     if (this.#connection.requests++ === 0) this.#connection.name = request.header('user-agent') ?? ''
@@ -150,7 +154,8 @@ export class Exchange implements Requester {
   }
 
   readonly #onBody: Done<Buffer> = (error, body) => {
-    // The timing restarts here, so that a slow upload does not count as a slow request.
+    // Restart the request's timer now that the body has arrived, so that a slow upload does not
+    // count as a slow request.
     this.#timing.start()
     if (error === null) this.#handle(body)
     else this.fail(error)
@@ -311,14 +316,14 @@ export class Exchange implements Requester {
   }
 
   /**
-   * Records an error in the log of refused commands. `fail` calls this method, so only a route that
-   * builds its own error response needs it.
+   * Records an error in the log of refused commands. The method `fail` already does that, so a
+   * route needs to call `reportRefusal` only if it builds its own error response.
    */
   reportRefusal({ code, reason }: CacheError): void {
     const route = this.#route
     const { name } = this.#connection
-    // Some errors are routine for browsers, which request icons that do not exist, and send a
-    // password only after a 401 response.
+    // A 404 or 401 response to a browser is routine: browsers request icons that do not exist, and
+    // they send a password only after they have received a 401.
     const isBrowsing = (code === 'UNAUTHENTICATED' || code === 'ROUTE_NOT_FOUND') && name.startsWith('Mozilla/')
     this.context.requests.refusals.add({
       protocol: 'http',

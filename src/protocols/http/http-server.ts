@@ -38,7 +38,8 @@ export interface HttpServerOptions {
   /** Version of Jackdaw, for `/openapi.json`. */
   readonly version: string
   /**
-   * The number of the admin port. The 404 response for paths such as `/metrics` names it as a hint.
+   * The number of the admin port. If a client requests a path such as `/metrics` on the client
+   * port, the 404 response points it to the admin port.
    */
   readonly adminPort: number
   /**

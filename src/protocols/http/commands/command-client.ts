@@ -2,11 +2,11 @@
  * Command client: executes the Redis commands of HTTP requests, with the dispatcher that also
  * serves RESP connections. So commands, permissions, limits and statistics exist only once.
  *
- * An HTTP connection has one client for all its requests. Each request sets the user and the
- * settings of the session anew, and commands that would leave other state behind are refused.
+ * An HTTP connection uses one `CommandClient` for all its requests. Each request sets the user and
+ * the settings of the session anew, and commands that would leave other state behind are refused.
  *
- * A transaction is executed as MULTI, its commands, and EXEC. An error before EXEC ends it, and
- * becomes the response.
+ * A transaction is executed as MULTI, its commands, and EXEC. An error before EXEC aborts the
+ * transaction and becomes the response.
  */
 import { isSameMachine, type User } from '../../../access/index.ts'
 import type { AckMode } from '../../../cache/operation.ts'
@@ -252,9 +252,11 @@ export class CommandClient implements Output {
   }
 
   /**
-   * The body counts already, so queued commands count only as far as they are larger. Replies that
-   * are too short to be sent yet count as input. As output, they would make the client look as if
-   * it did not read, and the connection could be closed for that.
+   * Reports the memory of this request to the connection. The request body is already charged to
+   * the connection, so commands queued by MULTI add only what they use beyond the body's size.
+   * Buffered replies count as input as long as they are too short to be sent. If they counted as
+   * output, the client would look as if it did not read, and its connection could be closed for
+   * that.
    */
   #reportMemory(): void {
     const connection = this.#connection

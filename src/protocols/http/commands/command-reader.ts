@@ -2,7 +2,8 @@
  * Command reader: reads Redis commands from a JSON body, one at a time.
  *
  * A command is an array of strings, numbers and booleans. A number keeps the digits that the client
- * has sent. The arguments are offsets into the body, in which escape sequences are replaced.
+ * has sent. The parsed arguments are offsets into the body, whose escape sequences are decoded in
+ * place.
  *
  * The syntax of the whole body is checked first, so a malformed request executes nothing. A bad
  * argument fails only its command, because clients combine unrelated commands into one pipeline.

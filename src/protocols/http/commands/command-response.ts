@@ -2,8 +2,9 @@
  * Command response: collects the replies of one request in RESP, and sends them as JSON.
  *
  * A short response is sent as a whole. A long one is streamed in parts, and the next part is
- * encoded when the socket has accepted the previous one. Replies that wait here count as memory of
- * the connection, so the budget of all clients covers them as it covers a RESP socket.
+ * encoded when the socket has accepted the previous one. Buffered replies are charged to the
+ * connection, so they count toward the memory budget of all clients, just like unsent replies on a
+ * RESP socket.
  */
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
@@ -18,8 +19,8 @@ import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
 export type RequestKind = 'command' | 'pipeline' | 'transaction'
 
 /**
- * A long response is streamed in parts. A part ends after the first value with which it reaches
- * this size.
+ * A long response is streamed in parts of about this size. Each part ends at the first boundary
+ * between values after it has reached the size.
  */
 const PART_BYTES = SMALL_RESULT_BYTES
 const SLAB_BYTES = 1024
@@ -98,8 +99,9 @@ export class CommandResponse implements ReplySink {
   }
 
   /**
-   * Sends the next part of the response, if enough replies are buffered for a part or if
-   * `hasAllReplies` says that no command remains. Returns true if the response is complete.
+   * Sends the next part of the response if enough replies are buffered to fill a part. If
+   * `hasAllReplies` is true, no further reply will come, so a shorter part is sent too. Returns
+   * true if the response is complete.
    */
   send(hasAllReplies: boolean): boolean {
     if (this.#isSending || !(hasAllReplies || this.isFull)) return false
@@ -132,7 +134,9 @@ export class CommandResponse implements ReplySink {
     // in the response.
     if (this.#kind === 'transaction' && !hasFailed) this.#sentTo = buffer.indexOf(LF) + 1
     if (!hasFailed) return 200
-    // A script may have written before its error, so a proxy must not repeat the request.
+    // An error of a script always gets the status 400, even if it looks like a server fault. The
+    // script may have written before it failed, and some proxies would repeat the request after a
+    // 503.
     return this.#session.lastErrorIsOfScript ? 400 : failureStatusOf(buffer)
   }
 
@@ -140,8 +144,9 @@ export class CommandResponse implements ReplySink {
     const exchange = this.#exchange
     const { connection } = exchange
     connection.heldOutputBytes = this.#replies.length
-    // Memory was reserved for the replies in RESP, but their JSON form is longer. Add it to the
-    // reservation, so that the connection is not closed for exceeding its memory limit.
+    // Client memory was reserved only for the RESP form of the replies, and their JSON form is
+    // longer. Add the size of this JSON part to the reservation, so that the connection is not
+    // closed for exceeding its memory limit.
     if (part.length > SMALL_RESULT_BYTES) connection.room.collected(part.length)
     if (isLast && this.#stream === null) {
       exchange.send(status, JSON_TYPE, part.view())

@@ -6,7 +6,10 @@
  */
 import { ERRORS } from '../../../model/errors.ts'
 
-/** The start of each error reply that reports a fault of the server, and its status. */
+/**
+ * The error replies that indicate a fault of the server. Each row has the prefix of such a reply
+ * and the HTTP status for it.
+ */
 const SERVER_FAULTS: readonly (readonly [start: string, status: number])[] = [
   ['-ERR internal error', ERRORS.INTERNAL.http],
   ...Object.values(ERRORS)
@@ -14,7 +17,10 @@ const SERVER_FAULTS: readonly (readonly [start: string, status: number])[] = [
     .map(({ http, resp, touched }) => [`-${resp} `, touched === 'no' ? http : 504] as const),
 ]
 
-/** `reply` begins with an error in RESP that no script has returned. */
+/**
+ * Returns the HTTP status for the RESP error at the start of `reply`. The error must not come from
+ * a script, because a script can return any error text.
+ */
 export function failureStatusOf(reply: Buffer): number {
   return SERVER_FAULTS.find(([start]) => reply.toString('latin1', 0, start.length) === start)?.[1] ?? 400
 }

@@ -2,9 +2,9 @@
  * Reply encoder: turns the RESP2 replies of one request into the JSON of the Upstash REST API.
  *
  * A reply becomes `{"result":...}` or `{"error":"..."}`. Commands, scripts and other members all
- * produce RESP, so this is the only code that knows both formats. It can stop between two values
- * and within a long string, so that a long response never exists as a whole in JSON, which can be
- * six times as large.
+ * produce RESP, so this is the only code that knows both formats. The encoder can pause between two
+ * values and within a long string. So a long response is never held in memory as a whole in JSON,
+ * which can be six times as large as the RESP.
  */
 import { isUtf8 } from 'node:buffer'
 import type { ByteWriter } from '../../../lib/bytes.ts'
@@ -20,8 +20,9 @@ const DOLLAR = 0x24
 const STAR = 0x2a
 
 /**
- * A longer string is encoded in pieces of this size, and a longer error is cut. It is a multiple of
- * 3, so that only the last piece has padding in base64.
+ * A string that is longer than this many bytes is encoded piece by piece, and a longer error
+ * message is truncated. The size is a multiple of 3, so that in base64 only the last piece has
+ * padding.
  */
 const PIECE_BYTES = 48 * 1024
 
@@ -31,9 +32,12 @@ const OK = Buffer.from('OK')
 
 /** A string that is being encoded in pieces. */
 interface LongString {
-  /** The end of the string in the replies. */
+  /** The offset at which the string ends in the buffer of RESP replies. */
   readonly end: number
-  /** `marked`: `{"$base64":"..."}`, for bytes that are not UTF-8. */
+  /**
+   * How the string appears in the JSON: as plain `text`, as a `base64` string, or `marked` as
+   * `{"$base64":"..."}` because its bytes are not UTF-8.
+   */
   readonly form: 'text' | 'base64' | 'marked'
 }
 
@@ -86,7 +90,10 @@ export class ReplyEncoder {
     out.u8(CLOSE_BRACKET)
   }
 
-  /** Encodes one value, or begins an array or a long string. Returns where to continue. */
+  /**
+   * Encodes the RESP value at offset `at` as JSON. For an array or a long string, only the
+   * beginning is encoded. Returns the offset in `replies` at which encoding continues.
+   */
   #encodeValue(replies: Buffer, at: number, out: ByteWriter): number {
     const type = replies[at]
     const isNested = this.#missing.length > 0
@@ -123,7 +130,10 @@ export class ReplyEncoder {
     return end
   }
 
-  /** Encodes a short string, or begins a long one. Returns where to continue. */
+  /**
+   * Encodes a short string completely, or only the beginning of a long string. Returns the offset
+   * in `replies` at which encoding continues.
+   */
   #encodeString(replies: Buffer, start: number, end: number, out: ByteWriter): number {
     if (end - start > PIECE_BYTES) {
       const form = this.#isBase64 ? 'base64' : isUtf8(replies.subarray(start, end)) ? 'text' : 'marked'
@@ -138,7 +148,10 @@ export class ReplyEncoder {
     return end + 2
   }
 
-  /** Encodes the next piece of a long string. Returns where to continue. */
+  /**
+   * Encodes the next piece of a long string. Returns the offset in `replies` at which encoding
+   * continues.
+   */
   #encodePiece(replies: Buffer, at: number, { end, form }: LongString, out: ByteWriter): number {
     const pieceEnd = Math.min(end, at + PIECE_BYTES)
     if (form === 'text') appendEscaped(out, replies, at, pieceEnd)

@@ -38,8 +38,9 @@ const BASE64_NAME = Buffer.from('$base64')
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /**
- * One call of `PairReader.read` parses at most this many pairs or bytes, about 2 ms of work, so
- * that other requests are served in between. A single value is never divided.
+ * One call of `PairReader.read` parses at most this many key-value pairs, or at most `SLICE_BYTES`
+ * bytes. That is about 2 ms of work, after which other requests are served. A single value is never
+ * split between calls.
  */
 const SLICE_PAIRS = 500
 const SLICE_BYTES = 64 * 1024
@@ -88,8 +89,9 @@ export class PairReader {
   }
 
   /**
-   * An upper bound for the memory that the remaining pairs of the body will need once they are
-   * parsed. It counts the remaining colons, so it takes O(pairs).
+   * An upper bound for the memory, in bytes, that the unparsed key-value pairs of the body will
+   * need. The number of pairs is estimated by counting the colons in the rest of the body.
+   * O(pairs).
    */
   get unreadPairBytes(): number {
     const body = this.#body

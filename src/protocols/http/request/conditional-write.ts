@@ -75,8 +75,8 @@ function newTag({ code }: Operation, outcome: Outcome): string | null {
 }
 
 /**
- * Whether the operation was to remove the TTL of an entry that has no TTL. Such an operation writes
- * nothing, but counts as a success.
+ * Whether the operation asked to remove the TTL of an entry that has no TTL. Such an operation
+ * writes nothing, but counts as a success.
  */
 function hadNoExpiryToRemove({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
   if (code !== Op.Expire || expiry !== ExpiryMode.None) return false

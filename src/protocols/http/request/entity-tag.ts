@@ -4,8 +4,8 @@
  *
  * A proxy that compresses a response changes its tag: nginx and HAProxy put `W/` before it, and
  * Apache and Caddy append the encoding, as in `-gzip`. The changed tag still names exactly one
- * version, so it matches that version. This deviates from the strong comparison that the RFC
- * requires for `If-Match`, with which no conditional write behind such a proxy would succeed.
+ * version, so it matches that version. The RFC requires a strong comparison for `If-Match` instead,
+ * but then no conditional write behind such a proxy would succeed.
  */
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion, type Version } from '../../../model/version.ts'
@@ -42,8 +42,9 @@ export function parseEntityTags(header: string, text: string): EntityTags {
         `${header} must be * or a list of entity tags such as "1732176000000-0-node"`,
       )
     const tag = match[1] as string
-    // Accept the tag both with and without a suffix such as `-gzip`. A proxy may have appended the
-    // suffix, but it could also be the end of the member name that is part of the tag.
+    // Accept the entity tag both with and without a suffix such as `-gzip`. A compressing proxy may
+    // have appended the suffix. But the tag ends with a member name, and that name could itself end
+    // in `-gzip`.
     tags.add(tag).add(tag.replace(ENCODING_SUFFIX, '"'))
     end = match[2] as string
   }

@@ -2,8 +2,8 @@
  * Parameters of requests, in the query, in headers or in the path. Each object defines both the
  * parser and the description in the OpenAPI document, so that they agree.
  *
- * Unknown parameters of the query are refused where a typing error would change the result: with
- * `?TTL=5`, a value would never expire.
+ * Unknown query parameters are refused where a typo would change the result. If `?TTL=5` were
+ * ignored, for example, the value would never expire.
  */
 
 import { ACK_MODES, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
@@ -83,8 +83,8 @@ export const BY: Parameter<string> = {
 }
 
 /**
- * The database of a request. Routes only list this parameter: `Exchange` reads it and selects the
- * database before it calls the route.
+ * The parameter that selects the database of a request. A route only declares this parameter and
+ * never reads it, because `Exchange` selects the database before it calls the route.
  */
 export const DATABASE = integerParameter(
   'database',

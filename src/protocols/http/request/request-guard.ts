@@ -1,6 +1,6 @@
 /**
- * Request guard: rejects requests before routing. It rejects ambiguous requests, unknown
- * expectations, and writes by web pages of another origin.
+ * Request guard: rejects requests before routing. It rejects ambiguous requests, unknown values of
+ * the `Expect` header, and writes by web pages of another origin.
  *
  * An ambiguous request may be used for request smuggling. The parser already rejects duplicate
  * lengths, a length together with `Transfer-Encoding`, bare line feeds and folded lines. The guard
@@ -15,9 +15,10 @@
  * `Host`. Other clients send neither header. Reads need no check, because pages cannot read a
  * response without CORS headers.
  *
- * A page can also change the address of its own name to 127.0.0.1 (DNS rebinding). The browser then
- * takes the cache for the origin of the page. The `Host` header still has the name, so members that
- * serve only their own machine accept no names that can be in the public DNS.
+ * An attacker's page can also make its own host name resolve to 127.0.0.1 (DNS rebinding). The
+ * browser then takes the cache for the origin of the page. The `Host` header still has the
+ * attacker's host name. So a member that serves only its own machine refuses every `Host` that
+ * could be a name in the public DNS.
  */
 import { CacheError } from '../../../model/errors.ts'
 import type { HttpRequest } from '../wire/request.ts'
@@ -64,8 +65,8 @@ export class RequestGuard {
     const host = request.header('host') ?? (version === '1.0' ? '' : null)
     if (host === null) return 'an HTTP/1.1 request needs a Host header'
     if (host !== this.#host) {
-      // Repeated `Host` headers also fail this test, because they are joined with a comma and a
-      // space.
+      // A request with several `Host` headers also fails this test, because their values are joined
+      // with a comma and a space, and a valid host has no space.
       if (!HOST.test(host)) return 'the Host header is not a valid host, or is given more than once'
       this.#host = host
       this.isPublicName = !LOCAL_HOST.test(host)
@@ -87,8 +88,8 @@ function crossOriginRefusal(request: HttpRequest, host: string): CacheError | nu
 }
 
 /**
- * Whether `origin` has this host. The default port may be omitted. The origin `null`, which
- * sandboxed pages send, has no host.
+ * Whether the `Origin` header names the same host and port as `host`. A default port may be
+ * omitted. The value `null`, which sandboxed pages send as their origin, matches no host.
  */
 function originHasHost(origin: string, host: string): boolean {
   if (!URL.canParse(origin)) return false

@@ -2,8 +2,9 @@
  * Value routes: `/v1/{key}` reads and writes one value as the body of a message, and `/flush`
  * deletes all keys.
  *
- * The content type of a write only says whether the value is JSON, and is not stored. A value that
- * was served as HTML or SVG could run scripts in the origin of the console, with its user's login.
+ * The content type of a write only says whether the value is JSON, and is not stored. If a stored
+ * value could be served as HTML or SVG, it could run scripts in the origin of the web console, with
+ * the login of the console's user.
  *
  * The entity tag is the version of the value (see entity-tag.ts), so clients can make conditional
  * reads and writes.
@@ -223,8 +224,8 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
 
 async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
   const { maxValueBytes } = cache.limits
-  // A new `Operation` is needed here: the one that the exchange reuses would keep the value in
-  // memory while the connection is idle.
+  // Allocate a new `Operation` instead of using the exchange's reusable one, which would keep the
+  // value in memory while the connection is idle.
   const operation = new Operation().reset(Op.Set).setKey(exchange.key()).setValue(body)
   if (mediaTypeOf(exchange.request.header('content-type')) === JSON_FORM) {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)

@@ -37,8 +37,9 @@ const WHOLE_SERVER: RoutePath = {
 export class RouteTable {
   readonly paths: readonly RoutePath[]
   /**
-   * The paths, grouped by their first character after the slash. Within a group, paths without a
-   * parameter come first, and then the others by descending length of their prefix.
+   * The path templates of all routes, grouped by their first character after the leading slash.
+   * Within a group, templates without a parameter come first, followed by the others with the
+   * longest fixed prefix first.
    */
   readonly #byInitial: ReadonlyMap<number, readonly RoutePath[]>
 

@@ -68,8 +68,8 @@ export interface Route {
   readonly body?: RouteBody
   readonly responses: readonly RouteResponse[]
   /**
-   * The errors that are specific to this route. openapi.ts adds the errors of all routes, and those
-   * of the parameters.
+   * The errors that are specific to this route, for the OpenAPI document. openapi.ts adds the
+   * errors that every route can return, and those of the route's parameters.
    */
   readonly errors: readonly ErrorCode[]
   readonly handle: Handler

@@ -9,8 +9,8 @@
  * server closes the connection. With `limit`, the whole response is buffered, because its `Link`
  * header depends on the last key.
  *
- * Keys that are not UTF-8 are omitted and counted. The count is a header of a buffered response and
- * a trailer of a streamed one.
+ * Keys that are not UTF-8 are omitted and counted. Their number is sent in a header if the response
+ * is buffered, and in a trailer if it is streamed.
  */
 
 import { isUtf8 } from 'node:buffer'

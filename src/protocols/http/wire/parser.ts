@@ -7,8 +7,8 @@
  *
  * llhttp parses all input that it gets, and a pipeline can have thousands of requests. So the input
  * is passed to llhttp in pieces that end where a request may end: after a body of known length, or
- * after an empty line. Only llhttp decides whether the request does end there. If it begins another
- * request within a piece, the input counts as malformed.
+ * after an empty line. Only llhttp decides whether the request does end there. If llhttp finds the
+ * start of another request within a piece, the input counts as malformed.
  */
 import { HttpRequest } from './request.ts'
 
@@ -82,8 +82,8 @@ export class RequestParser {
   readonly #maxHeadBytes: number
   readonly #onBody: (bytes: Buffer) => void
   /**
-   * The headers and the request target that llhttp has reported so far. llhttp reports them in
-   * parts, before the end of the head, if a request has many headers.
+   * The header fields and the request target that llhttp has delivered before the end of the
+   * request head. llhttp delivers them early, in several parts, if a request has many headers.
    */
   #earlyFields: string[] = []
   #earlyTarget = ''
@@ -103,8 +103,9 @@ export class RequestParser {
   }
 
   /**
-   * Parses one piece of `input`, from `start` on, and returns the end of the piece. A piece never
-   * goes beyond the end of a head or of a request. The state must be `head` or `body`.
+   * Passes the next piece of `input`, from offset `start` on, to llhttp, and returns the offset
+   * after that piece. A piece never extends beyond the end of a request head or of a request, so
+   * the caller can act at those points. The parser's state must be `head` or `body`.
    */
   parse(input: Buffer, start: number): number {
     const isPlainBody = this.missingBytes > 0
@@ -204,9 +205,9 @@ function problemOf({ code, reason }: ParseError): string {
 }
 
 /**
- * Returns the offset at which the next piece of input for llhttp ends. That is after the first
- * empty line, because a request may end there. A line break at `start` forms a piece by itself,
- * because it may complete an empty line that began in the previous chunk.
+ * Returns the offset up to which `input` is passed to llhttp in the next call. The piece ends after
+ * the first empty line, because a request may end there. A line break at `start` is passed on its
+ * own, because it may complete an empty line that began in the previous chunk of input.
  */
 function endOfPiece(input: Buffer, start: number): number {
   if (input[start] === LF) return start + 1

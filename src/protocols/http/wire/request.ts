@@ -28,8 +28,8 @@ export class HttpRequest {
 
 /**
  * The bit in which upper-case and lower-case ASCII letters differ. Setting it on every character of
- * a header name is safe enough for a case-insensitive comparison: apart from letters, it only
- * confuses `^` with `~`.
+ * a header name gives a cheap case-insensitive comparison. The only side effect is that `^` and `~`
+ * compare as equal.
  */
 const CASE_BIT = 0x20
 

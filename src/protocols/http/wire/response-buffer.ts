@@ -23,8 +23,8 @@ export class ResponseBuffer {
   #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   #length = 0
   /**
-   * For each part of the buffer, in order: the connection that receives the part, and the offset at
-   * which the part ends.
+   * The buffer holds the responses of many connections, one after the other. For each stretch of
+   * it, these arrays record the connection that it goes to and the offset at which it ends.
    */
   readonly #sinks: (ResponseSink | null)[] = []
   readonly #ends: number[] = []
@@ -35,7 +35,10 @@ export class ResponseBuffer {
     this.#flushSoon = coalesced(clock, 'soon', () => this.flush())
   }
 
-  /** Appends `before` and `after` as Latin-1, and between them a copy of `body`. */
+  /**
+   * Buffers a response for the connection `sink`: the text `before`, a copy of `body`, and the text
+   * `after`. Both texts are encoded as Latin-1.
+   */
   append(sink: ResponseSink, before: string, body: Buffer, after: string = ''): void {
     const bytes = before.length + body.length + after.length
     if (bytes >= MIN_POOLED_BYTES) {
