@@ -128,7 +128,8 @@ export class CacheService {
     if (request.keep_tags && request.tags.length > 0)
       throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
     if (request.keep_tags) operation.flags |= Flag.KeepTags
-    // An oversized value is not validated as JSON, because the cache will reject it anyway.
+    // Validate the value as JSON only if it is within the size limit, because the cache rejects a
+    // larger value anyway.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
     caller.cache.execute(operation, (error, outcome) => {
       if (error !== null) done(error, null)

@@ -37,9 +37,9 @@ type Listener = Parameters<ServerInterceptingCall['start']>[0]
 type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 
 /**
- * The unary gRPC methods that only read. If such a call is aborted because its user has lost a
- * permission, it fails with the permission error. A call that may have written fails with
- * `OUTCOME_UNKNOWN` instead.
+ * The unary gRPC methods that only read. The distinction matters when a call is aborted because its
+ * user has lost a permission: a read fails with the permission error, whereas a call that may have
+ * written fails with `OUTCOME_UNKNOWN`.
  */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
 

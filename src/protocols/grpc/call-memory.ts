@@ -2,10 +2,10 @@
  * Call memory: reports the received part of a request and the unsent part of a response to the
  * connection.
  *
- * Many large requests at once get backpressure instead of errors. A large request reserves its
- * announced length in the connection's budget until it is answered. While it waits for the budget,
- * its stream is paused, and HTTP/2 flow control stops the client. Small requests do not wait for
- * the budget.
+ * If a client sends many large requests at once, it gets backpressure instead of errors. Each
+ * connection has a memory budget for large requests, in which such a request reserves its announced
+ * length until it is answered. While the request waits for that reservation, its stream is paused,
+ * and HTTP/2 flow control stops the client. Small requests do not wait for the budget.
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
@@ -207,8 +207,9 @@ export class CallMemory {
   }
 
   /**
-   * Records the current input and output bytes of this call, and reports the change since the last
-   * report to the connection. If the HTTP/2 stream is destroyed, both count as 0.
+   * Records the memory that this call currently uses for input and for output, and tells the
+   * connection by how much each amount has changed. If the HTTP/2 stream is destroyed, both amounts
+   * count as 0.
    */
   #report(inputBytes: number, outputBytes: number): void {
     const { destroyed } = this.#stream

@@ -4,8 +4,9 @@
  *
  * Each call reports the received part of its request and the unsent part of its response
  * (`CallMemory`), and the connection reports the sum. While a client has much unread output, its
- * further requests wait (backpressure). Streams of responses do not count for this, because a
- * client may read one page and make another call before it reads the next page.
+ * further requests wait (backpressure). Streamed responses do not count as unread output here,
+ * because a client may read one page of a stream and then wait for another call before it reads the
+ * next page.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
@@ -25,9 +26,9 @@ type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
  */
 const BACKPRESSURE_BYTES = 256 * 1024
 /**
- * The share of a connection's memory limit that large requests can reserve. The rest of the limit
- * must hold the bytes that paused calls still receive (their flow control windows), and a single
- * message that is larger than this share.
+ * The fraction of a connection's memory limit that its large requests may reserve together. The
+ * rest of the limit is needed for two things: the bytes that paused calls still receive (their
+ * HTTP/2 flow control windows), and a single message that is larger than this fraction.
  */
 const BUDGET_SHARE = 1 / 4
 
@@ -113,9 +114,9 @@ export class Connection implements MemoryClient {
   }
 
   /**
-   * Executes the next waiting request in a later turn of the event loop, so that other clients are
-   * served in between. A disconnect also drops the unsent output below the backpressure limit, but
-   * must not start the waiting requests.
+   * Schedules the next request that backpressure has held back. It runs in a later turn of the
+   * event loop, so that other clients are served in between. No request runs if the socket has been
+   * destroyed, even though the disconnect has emptied the unsent output.
    */
   #schedule(): void {
     if (this.#scheduled || this.#waiting.length === 0 || this.#unaryBytes >= BACKPRESSURE_BYTES) return

@@ -25,9 +25,9 @@ const KEEP_ALIVE_MS = 60_000
 const PREFACE_BYTES = 24
 
 /**
- * The bytes that a connection over `maxClients` receives (RFC 9113): an empty SETTINGS frame, which
- * must come first, and a GOAWAY frame with the last stream 0, the code ENHANCE_YOUR_CALM and a
- * message.
+ * The response to a connection that is refused because of `maxClients`. It consists of two HTTP/2
+ * frames (RFC 9113): an empty SETTINGS frame, which must come first, and a GOAWAY frame with the
+ * last stream ID 0, the code ENHANCE_YOUR_CALM and a message.
  */
 const REFUSAL = Buffer.concat([
   frame(0x4, Buffer.alloc(0)),

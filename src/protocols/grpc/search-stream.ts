@@ -1,10 +1,10 @@
 /**
  * Search stream: sends all matching keys page by page, as fast as the client reads.
  *
- * A message has about 64 KiB of keys and values, or one larger entry. This is below the default
- * limit of clients. While the client does not read, the scan pauses and nothing is buffered. After
- * `stallTimeoutMs` without reading, the call fails. The scan also ends if the call is cancelled or
- * its deadline passes.
+ * A message has about 64 KiB of keys and values, or one larger entry. That size is below the
+ * default message size limit of gRPC clients. While the client does not read, the scan pauses and
+ * nothing is buffered. After `stallTimeoutMs` without reading, the call fails. The scan also ends
+ * if the call is cancelled or its deadline passes.
  */
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Scan, ScanPage } from '../../cache/cache.ts'
@@ -98,8 +98,8 @@ export class SearchStream {
 
   /**
    * Sends the collected entries as one message, and calls `next` when the message has been sent. So
-   * only one message is in flight (backpressure). grpc-js would otherwise buffer 16 messages of any
-   * size, and could not end the call cleanly after its deadline.
+   * only one message is in flight (backpressure). Without this wait, grpc-js would buffer 16
+   * messages of any size, and could not end the call cleanly after its deadline.
    */
   #send(cursor: Buffer, next: () => void): void {
     const { clock, counters, stallTimeoutMs } = this.#options
