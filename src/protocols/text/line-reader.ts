@@ -16,8 +16,8 @@ const IAC = 255
 const SUBNEGOTIATION = 250
 const SUBNEGOTIATION_END = 240
 /**
- * After the telnet escape byte IAC, bytes from `FIRST_COMMAND` on are commands. From
- * `FIRST_WITH_OPTION` on, an option byte follows the command.
+ * The byte ranges of telnet commands. A byte that follows the escape byte IAC is a command if it is
+ * at least `FIRST_COMMAND`. If it is at least `FIRST_WITH_OPTION`, an option byte comes after it.
  */
 const FIRST_COMMAND = 236
 const FIRST_WITH_OPTION = 251
@@ -128,8 +128,8 @@ export class LineReader {
   #hold(chunk: Buffer, start: number, end: number): void {
     const length = this.#heldLength + end - start
     if (length > this.#held.length) {
-      // Allocate only what is needed at first, because many clients may begin a long line at the
-      // same time. Later growth doubles the size.
+      // Size the first buffer for an incomplete line without spare capacity, because many clients
+      // may begin a long line at the same time. If the line grows further, double the size.
       const capacity = this.#heldLength === 0 ? length : Math.min(length * 2, this.#maxLineBytes)
       const grown = Buffer.allocUnsafe(Math.max(INITIAL_CAPACITY, capacity))
       this.#held.copy(grown, 0, 0, this.#heldLength)

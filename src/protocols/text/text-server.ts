@@ -52,8 +52,8 @@ export interface TextServerOptions {
 
 const TOO_MANY_CLIENTS = 'ERROR: too many clients\n'
 /**
- * The space in a line for everything but the key and the value, such as the command name and
- * spaces.
+ * The number of bytes that a line may use in addition to its key and value, for the command name
+ * and spaces.
  */
 const LINE_MARGIN_BYTES = 64
 /** Escaping turns one byte of a key or value into at most this many bytes. */

@@ -105,8 +105,8 @@ export class TextSession implements MemoryClient, Requester {
     this.destroy()
   })
   /**
-   * The cache with the permissions of the current user, and the login result for which it was
-   * created. A new login replaces both.
+   * A wrapper of the cache that enforces the current user's permissions, stored with the login
+   * result (`grant`) that it was created for. A new login replaces both.
    */
   #userCache: { readonly grant: Grant; readonly cache: UserCache } | null = null
   readonly #backpressureBytes: number
@@ -210,8 +210,8 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Closes the connection after `timeoutMs` without activity. With `quietOnly`, a connection with
-   * an incomplete line or unread output stays open.
+   * Closes the connection if it has had no activity for `timeoutMs`. If `quietOnly` is true, the
+   * connection stays open as long as it has an incomplete line of input or unread output.
    */
   endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
     if (nowMs - this.#activeMs < timeoutMs) return
@@ -372,9 +372,9 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Pauses reading while this member is behind with the client's commands, or while the input of
-   * all clients exceeds its memory limit. Unread responses must not pause reading: a client that
-   * writes its whole pipeline before it reads any response would deadlock.
+   * Pauses reading while too many of the client's commands are waiting to be executed, or while the
+   * input of all clients exceeds its memory limit. Unread responses must not pause reading: a
+   * client that writes its whole pipeline before it reads any response would deadlock.
    */
   #updateReading(): void {
     const behind = (this.#commandInProgress || this.#yielded) && !this.#hasBackpressure && !this.#waitsForClient
@@ -383,9 +383,10 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * True if the current command waits for memory for its response while this client has unread
-   * responses. Input must not be paused then: the memory may only be freed when the client reads,
-   * and the client may only read after it has finished writing.
+   * True if the current command is waiting for memory for its response while the same client has
+   * unread responses. Reading from the socket must not pause in this state, or there could be a
+   * deadlock: the memory may only be freed when the client reads, and the client may only read
+   * after it has finished writing.
    */
   get #waitsForClient(): boolean {
     return this.#room.isWaiting && this.#socket.writableLength > 0
