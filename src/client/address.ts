@@ -1,6 +1,6 @@
 /**
- * Addresses: `host:port`, or a host with the default port. An IPv6 host has brackets. An address
- * may begin with `redis://` or `rediss://`.
+ * Parses server addresses. An address is `host:port`, or only a host, which gets the default port.
+ * An IPv6 host is written in brackets. An address may begin with `redis://` or `rediss://`.
  */
 import { isIPv6 } from 'node:net'
 

@@ -6,9 +6,9 @@
  * or `pipeline` if the order matters. Every call accepts `signal` and `timeoutMs`, and rejects with
  * the classes in errors.ts.
  *
- * After a lost connection, the client repeats reads, and writes with the same result after a second
- * execution (`set` without a condition, `setMany`, `delete`, `expire`, `persist`, `flush`). It does
- * not repeat `set` with a condition and `increment`, which then fail with `OutcomeUnknownError`.
+ * After a lost connection, the client retries reads and idempotent writes (`set` without a
+ * condition, `setMany`, `delete`, `expire`, `persist`, `flush`). It does not retry `increment` or a
+ * `set` with a condition, which then fail with `OutcomeUnknownError`.
  *
  * The examples assume `const cache = new JackdawClient(...)` and an empty cache.
  */
@@ -65,7 +65,10 @@ export interface RepeatOptions extends CallOptions {
 }
 
 export interface InvalidationResult {
-  /** Members that did not respond. They apply the invalidation when they are reached again. */
+  /**
+   * The names of the members that did not respond. Each of them applies the invalidation once it is
+   * reachable again.
+   */
   readonly unreached: readonly string[]
 }
 
@@ -83,8 +86,8 @@ export interface ClientCounters extends ConnectionCounters, LoadCounters {
  */
 const CALLS_AT_A_TIME = 64
 /**
- * Methods such as `setMany` wait for their calls in flight once the values of these calls add up to
- * this many bytes.
+ * Methods such as `setMany` make one call for each key. When the values of the calls in flight
+ * total this many bytes, the method waits for those calls before it starts more.
  */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
@@ -204,8 +207,8 @@ export class JackdawClient {
    * the current value, or null if the key does not exist. If another client writes the key in the
    * meantime, `change` is called again with the new value.
    *
-   * Without `ttlMs`, the remaining TTL stays. Without `tags`, the tags stay. `timeoutMs` applies to
-   * each read and write.
+   * Without `ttlMs`, the key keeps its remaining TTL. Without `tags`, it keeps its tags.
+   * `timeoutMs` applies to each read and write.
    *
    * @example
    * console.log(await cache.updateJson('cart:7', (cart) => [...(cart ?? []), 'pen'])) // [ 'pen' ]
@@ -348,12 +351,13 @@ export class JackdawClient {
   /**
    * Returns the stored value. If there is none, it calls `load`, stores the result and returns it.
    * Concurrent callers for one key share one read and one `load`, with the options of the first
-   * caller. They receive the same buffer, or the same error of `load`, which is not cached.
+   * caller. They all receive the same buffer. If `load` throws, they all receive its error, and
+   * nothing is cached.
    *
    * Errors of the cache do not reject the call: if the read fails, `load` is called, and if the
-   * value cannot be stored, it is still returned. `counters()` counts both. `timeoutMs` applies to
-   * the read and again to the write, but not to `load`. A caller's `signal` ends the call for this
-   * caller, also during `load`: `AbortSignal.timeout(500)`.
+   * value cannot be stored, it is still returned. `counters()` counts both kinds of failure.
+   * `timeoutMs` applies to the read and again to the write, but not to `load`. A caller's `signal`
+   * ends the call for this caller, also during `load`: `AbortSignal.timeout(500)`.
    *
    * If any client writes the key during the load, the loaded value is not stored. After a write by
    * this client, later callers start a new load.
@@ -385,9 +389,10 @@ export class JackdawClient {
   }
 
   /**
-   * `getOrSetJson` with a lease: of all processes, only one calls `compute`, and the others wait
-   * for its value. The value is not stored if the key is written, deleted or invalidated meanwhile,
-   * or if `compute` takes longer than `leaseMs` (default 10 s).
+   * Like `getOrSetJson`, but takes a lease on the key first, so that only one of all client
+   * processes calls `compute`. The other processes wait for its value. The value is not stored if
+   * the key is written, deleted or invalidated meanwhile, or if `compute` takes longer than
+   * `leaseMs` (default 10 s).
    *
    * @example
    * const buildReport = async () => ({ orders: 42 })
@@ -514,7 +519,7 @@ export class JackdawClient {
 
   /**
    * Returns all keys, unsorted. A key that exists during the whole iteration is returned at least
-   * once. It may be returned twice while members change.
+   * once. It may be returned twice while members join or leave the cluster.
    *
    * @example
    * await cache.setMany([['user:7', 'Ada'], ['cart:7', 'pen']])
@@ -581,7 +586,7 @@ export class JackdawClient {
   }
 
   /**
-   * Returns INFO of the connected member by section and name.
+   * Returns the INFO fields of the connected member, grouped by section.
    *
    * @example
    * const { clients } = await cache.stats()
@@ -594,7 +599,7 @@ export class JackdawClient {
 
   /**
    * Executes any command and returns its reply. Throws `TypeError` for commands that change the
-   * connection, because all calls share it.
+   * state of the connection, because all calls share that connection.
    *
    * @example
    * console.log(await cache.command(['HSET', 'user:7', 'name', 'Ada'])) // 1
@@ -685,8 +690,8 @@ export class JackdawClient {
       await this.#sender.one(command, { effect: 'repeatable' }, options)
       return { unreached: [] }
     } catch (error) {
-      // If the command was retried, the server's last reply is the `cause` of an
-      // `OutcomeUnknownError`.
+      // Look for the server's error reply, which names the unreachable members. If the command was
+      // retried, that reply is wrapped in an `OutcomeUnknownError` as its `cause`.
       const reply = error instanceof OutcomeUnknownError ? error.cause : error
       const names = reply instanceof ServerError ? UNREACHED.exec(reply.message)?.[1] : undefined
       if (names === undefined) throw error

@@ -10,8 +10,8 @@ export interface Clock {
   /** Monotonic time in ms. The origin is arbitrary. */
   now(): number
   /**
-   * Calls `fn` once after at least `ms`, never synchronously. The timer keeps the process running
-   * only with `holdsProcess`.
+   * Calls `fn` once after at least `ms`, never synchronously. The pending timer keeps the Node.js
+   * process from exiting only if `holdsProcess` is true.
    */
   after(ms: number, fn: () => void, holdsProcess?: boolean): Timer
 }

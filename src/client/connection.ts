@@ -1,12 +1,12 @@
 /**
  * Connection: one socket with many requests in flight. Replies arrive in the order of the requests,
- * so requests wait in a queue, and each reply belongs to the first one. A cancelled request stays
- * in the queue until its reply has arrived and is dropped.
+ * so requests wait in a queue, and each reply belongs to the oldest request in the queue. A
+ * cancelled request stays in the queue until its reply has arrived and is dropped.
  *
  * All requests of one turn of the event loop are sent in one write. A connection is not checked
- * before use. When it is lost, its owner receives all unanswered requests. Each request knows
- * whether it was sent completely. A retired connection receives no new requests, and closes after
- * the last reply.
+ * before use. When the connection is lost, it hands all unanswered requests to its
+ * `ConnectionOwner`. Each request knows whether it was sent completely. A retired connection
+ * receives no new requests, and closes after the last reply.
  */
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
@@ -42,8 +42,8 @@ export interface ConnectionOwner {
   /** Called when the server is about to stop, so requests must use another connection. */
   leaving(connection: Connection): void
   /**
-   * Called once, when the connection has closed. `unanswered` has the requests in the order in
-   * which they were sent, without cancelled ones.
+   * Called once, when the connection has closed. `unanswered` lists the requests that got no reply,
+   * in the order in which they were sent. Cancelled requests are left out.
    */
   lost(connection: Connection, error: Error, unanswered: readonly Request[]): void
 }
@@ -58,8 +58,9 @@ const KEEP_ALIVE_MS = 10_000
 /** How often the connection checks for progress while requests wait for replies. */
 const WATCH_MS = 250
 /**
- * A connection counts as silent after this many consecutive checks have found no new input. One
- * check is not enough, because the client process may have been too busy to read the socket.
+ * The client periodically checks whether a connection with unanswered requests has received bytes.
+ * The connection counts as silent after this many checks in a row have found none. One check is not
+ * enough, because the client process may have been too busy to read the socket.
  */
 const SILENT_CHECKS = 2
 
@@ -84,7 +85,7 @@ export class Connection {
     (message) => this.#handlePush(message),
   )
   readonly #unanswered: Request[] = []
-  /** The server's limit for one argument of a command. */
+  /** The server's size limit for one argument of a command, in bytes. */
   #maxValueBytes = Number.POSITIVE_INFINITY
   #state: 'greeting' | 'open' | 'retired' | 'closed' = 'greeting'
   #corked = false
@@ -98,8 +99,8 @@ export class Connection {
     this.#owner = owner
     const socket = open(address, settings.tls)
     this.#socket = socket
-    // An idle connection must not keep the process running. While a call is in progress, the timer
-    // of its request does that.
+    // Unreference the socket, so that an idle connection does not keep the process from exiting.
+    // While a call is in progress, its timeout timer keeps the process alive.
     socket.unref()
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     socket.on('end', () => this.destroy(new ConnectionLostError(address.text, 'was closed by the server')))
@@ -118,11 +119,12 @@ export class Connection {
 
   /**
    * Performs the handshake: logs in, applies the client's settings and reads the server's INFO.
-   * `runId` is the server process that the caller expects, or `null` for any member. Reads on the
-   * connection are answered by the primary, unless `acceptsReplicas` is true.
+   * `runId` is the `run_id` that the server must report, or `null` to accept any member. Reads on
+   * the connection are answered by the primary, unless `acceptsReplicas` is true.
    *
    * Rejects with `ServerError` if the server refuses, and with other errors if there is no response
-   * within `connectTimeoutMs`. The connection is then closed, and its owner is not notified.
+   * within `connectTimeoutMs`. The connection is then closed, and its `ConnectionOwner` is not
+   * notified.
    */
   async greet(runId: string | null, acceptsReplicas: boolean = false): Promise<void> {
     const { auth, ack, maxStaleMs, database } = this.#settings
@@ -175,8 +177,8 @@ export class Connection {
   }
 
   /**
-   * Throws if the server is in cluster mode, because such a node serves only some keys. Valkey
-   * calls the field `server_mode`.
+   * Throws if the server is a node in Redis Cluster mode, because such a node serves only some
+   * keys. Valkey reports the mode in the INFO field `server_mode` instead of `redis_mode`.
    */
   #refuseCluster(server: Readonly<Record<string, string>>): void {
     if ((server['redis_mode'] ?? server['server_mode']) !== 'cluster') return
@@ -232,7 +234,10 @@ export class Connection {
     else for (const request of waiting) request.fail(error)
   }
 
-  /** Collects the writes of this turn of the event loop for one system call. */
+  /**
+   * Corks the socket until the end of this event-loop turn, so that all requests of the turn are
+   * sent with one system call.
+   */
   #cork(): void {
     if (this.#corked) return
     this.#corked = true
@@ -275,10 +280,10 @@ export class Connection {
   }
 
   /**
-   * Handles the push messages `invalidate` (keys have changed) and `MOVING` (the member is
-   * stopping). `MOVING` has the seconds until the server closes the connection. The client
-   * reconnects after half of this time, when the Kubernetes Service no longer routes new
-   * connections to the stopping member.
+   * Handles two push messages: `invalidate` (keys have changed) and `MOVING` (the member is
+   * stopping). `MOVING` states in how many seconds the server will close the connection. The client
+   * waits for half of that time before it reconnects, because by then the Kubernetes Service no
+   * longer routes new connections to the stopping member.
    */
   #handlePush([kind, keys, seconds]: readonly Reply[]): void {
     if (String(kind) === 'MOVING') this.#settings.clock.after(Number(seconds) * 500, () => this.#owner.leaving(this))

@@ -1,6 +1,6 @@
 /**
- * Errors of the client. Every class has a stable `code`. `touched` tells whether the call may have
- * changed something.
+ * Errors of the client. Every class has a stable `code`. The property `touched` of an error tells
+ * whether the call may have changed something.
  *
  * Invalid arguments cause a `TypeError` or `RangeError` before anything is sent.
  */
@@ -54,7 +54,7 @@ export class ServerError extends JackdawError {
     this.replyCode = replyCodeOf(text)
   }
 
-  /** Whether the call may succeed if it is repeated. */
+  /** Whether the error is temporary, so that a retry of the call may succeed. */
   get transient(): boolean {
     return this.replyCode === 'TRYAGAIN' || this.touched === 'maybe'
   }
@@ -62,8 +62,8 @@ export class ServerError extends JackdawError {
 
 /**
  * The write was refused, because the option `ack` requires a replica to acknowledge it and no
- * replica is reachable. With one key, nothing was written. With several keys, some may have been
- * written, and `touched` is then `yes`.
+ * replica is reachable. If the command has one key, nothing was written. If it has several keys,
+ * some of them may have been written, in which case `touched` is `yes`.
  */
 export class NoReplicasError extends ServerError {
   constructor(text: string) {
@@ -112,14 +112,14 @@ function replyCodeOf(text: string): string {
 const PARTLY = 'were written'
 
 /**
- * The server's error code for a write that it forwarded to another member without learning whether
- * the write was executed.
+ * The error code with which a member replies if it has forwarded a write to another member and does
+ * not know whether the write was executed there.
  */
 const MAY_HAVE_RUN = 'OUTCOMEUNKNOWN'
 
 /**
- * The write was sent, but the response was lost. It was not repeated, because a second execution
- * could have another result.
+ * A write was sent, but its response was lost, so it may or may not have been executed. The client
+ * did not retry the write, because it is not idempotent.
  */
 export class OutcomeUnknownError extends JackdawError {
   constructor(cause: unknown) {

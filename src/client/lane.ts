@@ -1,12 +1,12 @@
 /**
  * Lane: a queue of requests with one connection, which is replaced when it is lost. The server
- * executes the requests in the order of the calls. A slow reply does not delay requests of other
- * lanes.
+ * executes the requests in the order of the calls. The client has several lanes, so that a slow
+ * reply in one lane does not delay the others.
  *
- * Requests wait while the lane connects. If no address is reachable for `PATIENCE_MS`, the lane is
- * down: its requests fail immediately, and every `PAUSE_MS` the next request starts another
- * attempt. An attempt can take seconds if addresses do not respond. Only the request that started
- * it waits for longer than `PATIENCE_MS`.
+ * Requests wait while the lane connects. If no address is reachable for `PATIENCE_MS`, the lane
+ * counts as down, and its requests fail immediately. While the lane is down, one request every
+ * `PAUSE_MS` triggers a new attempt to connect. That attempt can take seconds if addresses do not
+ * respond, and only the request that triggered it waits for longer than `PATIENCE_MS`.
  */
 import type { Backoff } from './backoff.ts'
 import type { Connection } from './connection.ts'
@@ -16,8 +16,9 @@ import type { Request } from './request.ts'
 import type { Member } from './slot-map.ts'
 
 /**
- * How long a lane keeps trying to connect before it counts as down. Within this time, a Kubernetes
- * Service stops routing connections to a crashed member.
+ * How long a lane (a request queue with its own connection) keeps trying to connect before it fails
+ * its requests. The time is long enough for a Kubernetes Service to stop routing connections to a
+ * crashed member.
  */
 const PATIENCE_MS = 250
 const PAUSE_MS = 1000
@@ -31,8 +32,8 @@ export class Lane {
   /** The current connection, or `null` while the lane has none. */
   connection: Connection | null = null
   /**
-   * True if the lane has connected, and its member still serves its keys as far as the client
-   * knows.
+   * True if the router may send requests through this lane: the lane has connected, and the client
+   * has seen no sign that the keys of the lane's member have moved elsewhere.
    */
   usable = false
   readonly #settings: Settings
@@ -56,13 +57,14 @@ export class Lane {
   }
 
   /**
-   * Closes the lane's connection after its last reply. Returns false if the lane is still
-   * connecting: the caller must then keep the lane, because requests are waiting in it.
+   * Closes the lane's connection once all its replies have arrived. Returns false if the lane is
+   * still connecting. The caller must not discard the lane in that case, because requests are
+   * queued in it.
    */
   retire(): boolean {
     const { connection } = this
-    // Clear the field first: `retire` closes an idle connection synchronously, and the router must
-    // not count that as a lost connection.
+    // Clear `this.connection` before retiring the connection. An idle connection closes
+    // synchronously, and the router would count it as lost if the lane still referred to it.
     this.connection = null
     connection?.retire()
     return !this.#connecting

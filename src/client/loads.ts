@@ -1,10 +1,11 @@
 /**
- * Loads of `getOrSet`: concurrent callers for one key share one read and one load. A write of the
- * key ends the sharing, and the loaded value is not stored. See `JackdawClient.getOrSet`.
+ * Loads the missing values for `JackdawClient.getOrSet`. Concurrent callers for one key share one
+ * read of the cache and one call of the load function. If the key is written during a load, the
+ * loaded value is not stored, and later callers start a new load.
  *
- * With `leaseMs`, processes share the load too: only the one with the lease of the key loads. In
- * that case, requests wait for a member that does not reply. If they failed fast, all processes
- * would load during a failover.
+ * With the option `leaseMs`, several processes share a load too: only the process that holds the
+ * lease on the key loads the value. Requests then wait for an unresponsive member instead of
+ * failing fast, because otherwise every process would load the value during a failover.
  */
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
@@ -93,8 +94,8 @@ export class Loads {
   }
 
   /**
-   * Returns the stored value, or computes and stores it. `name` is the command that stores the
-   * value.
+   * Returns the stored value, or computes and stores it. `name` is the name of the Redis command
+   * with which a computed value is stored.
    */
   async getOrSet(
     key: Key,
@@ -135,15 +136,17 @@ export class Loads {
       const found = await this.#lookUp(load, refreshMs > 0).catch(leaseMs > 0 ? timeoutAsNull : noError)
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) {
-        // Once the computation starts, later callers must not share its result, because another
-        // process may invalidate the key meanwhile. `seal` makes them read the key again.
+        // Stop sharing this load as soon as the computation starts, because another process may
+        // invalidate the key while it runs. After `seal()`, a new caller reads the key again
+        // instead of accepting the computed value.
         const sealAndCompute = (): Promise<Buffer> => {
           seal()
           return compute()
         }
         return this.#fillOrWait({ ...load, compute: sealAndCompute }, written)
       }
-      // Store with NX, because another process may write the key during the load.
+      // On a miss, load the value and store it with NX, so that it does not overwrite a value that
+      // another process has written during the load.
       if (!found) return this.#fill(load, ['NX'], written)
       // Refresh in the background. An error of the load is ignored, because the stored value is
       // still valid.
@@ -155,8 +158,9 @@ export class Loads {
   }
 
   /**
-   * Gets the lease and loads the value, or waits for the process that has the lease. The wait uses
-   * polling, because the blocking BGETLEASE would delay all other calls on the shared connection.
+   * Tries to take the lease on the key, and loads the value if that succeeds. If another process
+   * holds the lease, polls until that process has stored the value. Polling is used because the
+   * blocking BGETLEASE would delay all other calls on the shared connection.
    */
   async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
     const clock = this.#clock
@@ -231,10 +235,10 @@ export class Loads {
   }
 
   /**
-   * Runs `write` and discards what it makes outdated. `keys` says what the write changes: a list of
-   * keys, all keys with certain tags, or any key (`null`). The loads in progress and the near cache
-   * entries of these keys are dropped before and after the write, because they may hold the old
-   * value.
+   * Runs `write`, and discards this client's local state for the keys that it changes: their near
+   * cache entries and their loads in progress. Both may hold the old value, so they are discarded
+   * before the write and again after it. `keys` is a list of keys, a list of tags, or `null` if any
+   * key may change.
    */
   async endedBy<T>(
     keys: readonly Key[] | { readonly tags: readonly Key[] } | null,

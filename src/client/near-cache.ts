@@ -1,14 +1,14 @@
 /**
- * Near cache: keeps values in the memory of this process, for all keys with certain prefixes.
+ * Near cache: keeps the values of keys with certain prefixes in the memory of the client process.
  *
- * One connection receives the changes of these keys, whichever member serves them (`CLIENT
- * TRACKING` with `BCAST`). A changed key is dropped. Reads use the ordinary connections, and their
- * result is only kept if the key has not changed in the meantime.
+ * One dedicated connection receives an invalidation whenever such a key changes at any member
+ * (`CLIENT TRACKING` with `BCAST`), and the key is then dropped. Reads use the ordinary
+ * connections. The result of a read is cached only if the key has not changed during the read.
  *
- * An old value is returned for less than 2 s after a write: the member reports a change, or that
- * any key may have changed, within little more than a second. This process confirms with PING that
- * it has received all reports. After `MAX_SILENCE_MS` without a confirmation, all reads go to the
- * cluster.
+ * After a write, the old value is returned for less than 2 s, for two reasons. First, the member
+ * sends an invalidation, for that key or for all keys, within little more than a second. Second,
+ * the client checks with PING that the dedicated connection still delivers. If no PING is answered
+ * for `MAX_SILENCE_MS`, the near cache is bypassed and all reads go to the cluster.
  */
 import { Backoff } from './backoff.ts'
 import type { Timer } from './clock.ts'
@@ -21,7 +21,7 @@ import { encodeCommands } from './resp.ts'
 import { idOf, SingleFlight } from './single-flight.ts'
 
 interface Read {
-  /** Null if the key does not exist. */
+  /** The value that was read from the server, or `null` if the key does not exist. */
   readonly entry: StoredEntry | null
   readonly expiresMs: number
 }
@@ -33,7 +33,7 @@ interface Kept extends Read {
 const PING_MS = 200
 const MAX_SILENCE_MS = 700
 const RECONNECT = { baseMs: 100, maxMs: 5000 }
-/** Approximate memory of an entry without its key and value. */
+/** The approximate memory of one near cache entry, in bytes, not counting its key and value. */
 const ENTRY_BYTES = 200
 const PING = [['PING']]
 
@@ -99,7 +99,7 @@ export class NearCache implements ConnectionOwner {
 
   /**
    * Removes a key from the near cache, or all keys if `key` is `null`. The client must call this
-   * before and after each of its own writes.
+   * method before and after it writes the key.
    */
   drop(key: string | Uint8Array | null): void {
     if (key === null) {
@@ -162,8 +162,8 @@ export class NearCache implements ConnectionOwner {
   }
 
   /**
-   * Connects and turns tracking on, with retries until it works or the cache is closed. Never
-   * rejects.
+   * Opens the connection for invalidations and turns CLIENT TRACKING on. Retries until that
+   * succeeds or the near cache is closed. Never rejects.
    */
   async #connect(): Promise<void> {
     const { addresses, clock, random } = this.#settings
@@ -182,8 +182,8 @@ export class NearCache implements ConnectionOwner {
           ['HELLO', '3'],
           ['CLIENT', 'TRACKING', 'ON', 'BCAST', ...prefixes],
         ])
-        // Drop everything, because reads that began before tracking was on may have missed a
-        // change.
+        // Empty the near cache, because a read that began before CLIENT TRACKING was on may have
+        // missed an invalidation.
         this.drop(null)
         this.#state = 'tracking'
         this.#confirm(connection)

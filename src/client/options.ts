@@ -24,9 +24,9 @@ export interface TlsOptions {
 }
 
 /**
- * When a write is acknowledged: when the primary has stored it, when one replica has stored it too,
- * or when all available replicas have stored it. With `replica`, the write survives the crash of
- * any single member.
+ * The acknowledgement mode of a write. With `local`, the server replies as soon as the primary has
+ * stored the write. With `replica`, it also waits for one replica, so the write survives the crash
+ * of any single member. With `all`, it waits for all available replicas.
  */
 export type Acknowledgement = 'local' | 'replica' | 'all'
 
@@ -37,7 +37,7 @@ export interface FinishedCall {
   readonly durationMs: number
   /** The error that the caller received, or null. */
   readonly error: Error | null
-  /** Number of attempts after the first. */
+  /** The number of times that the call was retried. */
   readonly retries: number
   /** The reason for the last retry. */
   readonly retriedAfter: Error | null
@@ -45,15 +45,19 @@ export interface FinishedCall {
 
 export interface ClientOptions {
   /**
-   * `host:port` or `redis://host:port` of any members, or of their Service. `rediss://host:port`
-   * turns TLS on, for all members. Default `127.0.0.1:6379`.
+   * The addresses to connect to, as `host:port` or `redis://host:port`. Each can be the address of
+   * any member, or of the cluster's Kubernetes Service. An address with `rediss://` turns TLS on
+   * for all connections. Default `127.0.0.1:6379`.
    */
   readonly addresses?: readonly string[]
-  /** Time limit to connect to one address and to receive its first response. Default 1,000. */
+  /**
+   * The time limit in ms for connecting to one address and receiving its first response. Default
+   * 1,000.
+   */
   readonly connectTimeoutMs?: number
   /**
-   * Time limit of a call, including connecting and retries. `timeoutMs` of a call overrides it.
-   * Default 5,000.
+   * The time limit of a call in ms, including connecting and retries. A call can override it with
+   * its option `timeoutMs`. Default 5,000.
    */
   readonly requestTimeoutMs?: number
   /**
@@ -71,12 +75,15 @@ export interface ClientOptions {
    */
   readonly ack?: Acknowledgement
   /**
-   * How old the data may be that this client reads, in ms. A replica that lags by no more than this
-   * may serve the read, and the client still reads its own writes. With 0, the primary serves all
-   * reads. Default: the option `maxStaleMs` of the members, and 0 with `near`.
+   * The maximum staleness of this client's reads, in ms. A replica that lags by no more than this
+   * may serve a read, but the client still sees its own writes. With 0, primaries serve all reads.
+   * The default is the members' option `maxStaleMs`, or 0 if the option `near` is set.
    */
   readonly maxStaleMs?: number
-  /** The zone of this client. Reads that accept a replica prefer this zone. Default: none. */
+  /**
+   * The availability zone of this client. A read that may go to a replica prefers members in this
+   * zone. Default: none.
+   */
   readonly zone?: string
   /**
    * Turns on the near cache for keys with these prefixes: `get` and its variants keep the values in
@@ -93,8 +100,8 @@ export interface ClientOptions {
   /** The database that all calls use. Default 0. */
   readonly database?: number
   /**
-   * Accepts a node of a cluster of Redis or Valkey as the address. Calls then reach only the keys
-   * of this node. Default false.
+   * If true, the address may be that of a Redis or Valkey node in cluster mode. Calls then reach
+   * only the keys of that node. Default false.
    */
   readonly clusterNode?: boolean
   /** The source of time. Only tests replace it. */

@@ -1,4 +1,6 @@
-/** Searches and scans: requests one page at a time and checks the options. */
+/**
+ * Iterates over the results of SEARCH and SCAN, one page per request, after validating the options.
+ */
 
 import { checkObject, checkWhole } from './options.ts'
 import { pageOf } from './reply-shape.ts'
@@ -21,7 +23,7 @@ export interface SearchOptions extends WalkOptions {
    * previous result.
    */
   readonly after?: string | Uint8Array | undefined
-  /** Maximum number of keys. */
+  /** The maximum number of keys that the whole search returns. */
   readonly limit?: number | undefined
 }
 

@@ -1,9 +1,11 @@
 /**
- * Checks for commands that the caller composes. All calls share the connections, so a command must
- * not change its connection, and must have exactly one reply.
+ * Validates and classifies the raw commands that an application passes to `command` or `pipeline`.
+ * All calls share the client's connections, so a raw command must not change the state of its
+ * connection, and must have exactly one reply.
  *
- * Commands whose only key is the first argument go to the primary of this key, so that they do not
- * wait for other members. Those that only read are repeated after a lost connection.
+ * If a command's only key is its first argument, the command is sent to the primary of that key, so
+ * that it does not wait for other members. If such a command only reads, it is retried after a lost
+ * connection.
  */
 
 import type { Argument } from './resp.ts'
@@ -42,8 +44,9 @@ export function refuseUnshareable(command: readonly Argument[]): void {
 }
 
 /**
- * Classifies commands for the router: whether they may be repeated, and their key if all have the
- * same one. With `idempotent`, the caller allows a second execution.
+ * Tells the router how to treat raw commands: whether they may be retried, and which key to route
+ * them by if they all use the same key. If `idempotent` is true, the application has declared that
+ * a second execution is harmless.
  */
 export function natureOf(commands: readonly (readonly Argument[])[], idempotent: boolean): Nature {
   const names = commands.map(([name]) => upper(name))

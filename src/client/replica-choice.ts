@@ -1,11 +1,12 @@
 /**
  * Replica choice: selects the member for a read that accepts stale data.
  *
- * The reads of a slot go round-robin to the members that have a copy, or to those of them in the
- * client's zone. CLUSTER COPIES tells which ones these are.
+ * The reads of a slot go round-robin to the members that have a copy, preferring those in the
+ * client's zone. The command CLUSTER COPIES lists the members that have a copy of each slot.
  *
- * The client reads its own writes. A replica may lack the writes of the last `maxStaleMs`. So the
- * reads of a slot go to its primary from the start of a write until `maxStaleMs` after its end.
+ * The client must see its own writes, but a replica may lack the writes of the last `maxStaleMs`.
+ * So when the client writes to a slot, it reads that slot from the primary until `maxStaleMs` after
+ * the write has ended.
  */
 import type { Settings } from './options.ts'
 import { arrayOf, bytesOf } from './reply-shape.ts'
@@ -13,15 +14,15 @@ import type { Reply } from './resp.ts'
 import { type Member, type SlotMap, slotOf } from './slot-map.ts'
 
 /**
- * The pseudo slot of a write whose key is unknown. Such a write sends the reads of all slots to
- * their primaries.
+ * A pseudo slot number for writes whose key the client does not know. After such a write, the
+ * client temporarily reads every slot from its primary, in order to see its own write.
  */
 const ANY_SLOT = -1
 
 interface Holder {
   readonly member: Member
   readonly isInZone: boolean
-  /** A bit for each slot of which the member has a copy. */
+  /** A bitmap with one bit for each slot, which is set if the member has a copy of that slot. */
   readonly slots: Buffer
 }
 
@@ -34,7 +35,10 @@ interface Writes {
 export class ReplicaChoice {
   readonly #settings: Pick<Settings, 'clock' | 'maxStaleMs' | 'zone'>
   readonly #writes = new Map<number, Writes>()
-  /** Caches the members that may serve each slot, until `use` receives a new list of copies. */
+  /**
+   * For each slot, the members that may serve its reads. The map is a cache, which is cleared when
+   * a new reply to CLUSTER COPIES arrives.
+   */
   readonly #candidates = new Map<number, readonly Member[]>()
   #holders: readonly Holder[] = []
   /**
@@ -68,7 +72,10 @@ export class ReplicaChoice {
     })
   }
 
-  /** Records that a write begins. Call the returned function when the write has ended. */
+  /**
+   * Records that a write to `key` begins, so that reads of the key's slot go to the primary. The
+   * caller must call the returned function when the write has ended.
+   */
   writing(key: string | Uint8Array | undefined): () => void {
     const slot = key === undefined ? ANY_SLOT : slotOf(key)
     const writes = this.#writes.get(slot) ?? { open: 0, endedMs: 0 }

@@ -1,11 +1,11 @@
 /**
  * Request: one or more commands that are sent together, until their promise is settled.
  *
- * A request has the time limit and the `AbortSignal` of its call for all attempts. It also knows
- * whether an attempt may have been executed. This is the case while it waits for a reply, and after
- * a lost connection if the operating system had accepted all its bytes. A command without its last
- * bytes is never executed. A cancelled request keeps its place in the queue of its connection, so
- * that later replies match their requests.
+ * One time limit and one `AbortSignal` cover all attempts of a request. The request also tracks
+ * whether the server may have executed it. That is so while it waits for a reply, and after a lost
+ * connection if the operating system had accepted all its bytes. The server never executes a
+ * command that it has received only in part. A cancelled request keeps its place in the queue of
+ * its connection, so that later replies match their requests.
  *
  * The router decides about retries.
  */
@@ -14,8 +14,9 @@ import { AbortError, JackdawError, OutcomeUnknownError, ServerError, TimeoutErro
 import type { Payload, Reply } from './resp.ts'
 
 /**
- * What a request does. A `read` changes nothing, a `repeatable` write is idempotent, and a second
- * execution of a `once` write may have another result.
+ * The effect of a request, which decides whether it may be retried. A `read` changes nothing, a
+ * `repeatable` request is an idempotent write, and a `once` request is a write that is not
+ * idempotent.
  */
 export type Effect = 'read' | 'repeatable' | 'once'
 
@@ -29,8 +30,8 @@ export interface RequestOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
   /**
-   * The key that all commands of the request use, if there is exactly one. The request is routed by
-   * it.
+   * The key by which the request is routed. It is set only if all commands of the request use this
+   * one key.
    */
   readonly key?: string | Uint8Array
   /** If true, the request fails immediately instead of waiting for an unresponsive member. */
@@ -47,7 +48,9 @@ export class Request {
   readonly promise: Promise<Reply[]>
   /** Number of failed attempts. Updated by the router. */
   failures = 0
-  /** The error of the last attempt, for the message of a timeout. */
+  /**
+   * The error of the last failed attempt. If the request times out, the timeout error mentions it.
+   */
   lastError: Error | null = null
   /** True once the request has been redirected with MOVED or ASK. */
   redirected = false
@@ -123,7 +126,10 @@ export class Request {
     this.#flushed = true
   }
 
-  /** Adds a reply. Returns true if it was the last one, so that `replies` is complete. */
+  /**
+   * Stores the reply to the request's next command. Returns true if all its commands now have a
+   * reply.
+   */
   take(reply: Reply): boolean {
     this.#replies.push(reply)
     if (this.#replies.length < this.#expected) return false
@@ -150,8 +156,9 @@ export class Request {
   }
 
   /**
-   * Rejects the request with `error`. If the request is a write that may have been executed, and
-   * `error` does not tell the caller so, `error` is wrapped in an `OutcomeUnknownError`.
+   * Rejects the request with `error`. If the request is a write that may have been executed, the
+   * caller must learn that. So the error is wrapped in an `OutcomeUnknownError`, unless it already
+   * says that data may have changed.
    */
   fail(error: Error): void {
     const saysSo =

@@ -110,7 +110,7 @@ export class ReplyDecoder {
   readonly #maxReplyBytes: number
   readonly #onReply: (reply: Reply) => void
   readonly #onPush: (items: readonly Reply[]) => void
-  /** The start of an incomplete line. */
+  /** The first bytes of a RESP line whose end has not arrived yet. */
   #line: Buffer = EMPTY
   /**
    * The buffer of the bulk string that is being received, including its line end. Null between
@@ -118,7 +118,10 @@ export class ReplyDecoder {
    */
   #bulk: Buffer | null = null
   #filled = 0
-  /** Incomplete arrays, the innermost one last. */
+  /**
+   * The stack of nested arrays whose elements have not all arrived yet, with the innermost array
+   * last.
+   */
   readonly #frames: Frame[] = []
   #replyBytes = 0
 

@@ -1,5 +1,6 @@
 /**
- * Router: assigns each request to a lane, and decides about retries.
+ * Router: assigns each request to a lane (a request queue with its own connection), and decides
+ * about retries.
  *
  * Every member serves every key, so one connection would be enough. But its replies arrive in
  * order, so a request that waits for a crashed member would delay requests for all keys. Therefore
@@ -7,7 +8,7 @@
  * tells which member serves which key. A lane connects directly to its member, or through a
  * configured address if the member is not reachable from the client.
  *
- * Reads that accept a replica have further lanes, one for each member (`replica-choice.ts`). If
+ * Reads that a replica may serve use separate lanes, one for each member (`replica-choice.ts`). If
  * such a lane does not work, or an attempt has failed, the read takes the lane of its primary.
  *
  * | event | result |
@@ -53,8 +54,8 @@ const MAX_RETRIES = 5
 const FIRST_MAP_MS = 1000
 const MAP_AGE_MS = 300_000
 /**
- * A client that reads from replicas refreshes its slot map this often, because no redirect tells it
- * of a new replica.
+ * A client that reads from replicas refreshes its slot map at this interval. It has no other way to
+ * learn of a new replica, because redirects only name primaries.
  */
 const COPIES_AGE_MS = 30_000
 /**
@@ -64,8 +65,8 @@ const COPIES_AGE_MS = 30_000
 const MAP_PAUSE_MS = 500
 const REDIRECTS = new Set(['MOVED', 'ASK'])
 /**
- * The key in `#lanes` of the spare lane: an extra connection that is opened only to fetch the slot
- * map when the other connections are silent.
+ * The name under which `#lanes` stores the spare connection. The client opens that extra connection
+ * only to fetch the slot map, when its other connections have stopped responding.
  */
 const SPARE = 'spare'
 const OWNERS = ['CLUSTER', 'OWNERS']
@@ -77,9 +78,9 @@ export class Router implements ConnectionOwner {
   readonly #shared: Lane
   readonly #replicas: ReplicaChoice
   /**
-   * The lane (request queue and connection) of each member, by the member's `runId`. Writes that
-   * wait for replicas and reads from replicas have separate lanes, whose keys are the `runId` with
-   * a suffix.
+   * The lanes (request queues with their own connections), keyed by the `runId` of their member. A
+   * member can have two more lanes, keyed by its `runId` plus a suffix: one for writes that wait
+   * for replicas, and one for reads from replicas.
    */
   readonly #lanes = new Map<string, Lane>()
   readonly #connections = new Set<Connection>()
@@ -89,7 +90,9 @@ export class Router implements ConnectionOwner {
   #map: SlotMap | null = null
   #mapReadMs = Number.NEGATIVE_INFINITY
   #mapDueMs: number
-  /** Index of the configured address for the next connection. */
+  /**
+   * The index, in the list of configured addresses, of the address that the next connection tries.
+   */
   #next: number
   #state: 'open' | 'closing' | 'closed' = 'open'
   readonly #whenIdle: (() => void)[] = []
@@ -153,8 +156,8 @@ export class Router implements ConnectionOwner {
     if (reply.touched === 'maybe') request.doubted()
     if (REDIRECTS.has(reply.replyCode) && !request.redirected) {
       request.redirected = true
-      // A member that redirects may be about to stop, so its lane is not used until the slot map
-      // has been read again.
+      // The member that sent this redirect may be about to stop. So stop using the connection to
+      // that member until the slot map has been fetched again.
       const lane = this.#laneWith(connection)
       if (lane !== undefined) lane.usable = false
       lane?.retire()
@@ -168,8 +171,8 @@ export class Router implements ConnectionOwner {
     this.#doubtMap()
     this.#readMap()
     if (this.#map !== null && this.#answering() === undefined) this.#openSpareLane()
-    // Give up the connection after the request timeout: a running member would have replied by
-    // then, at least with TRYAGAIN.
+    // Stop using a connection that has been silent for a whole request timeout, because a running
+    // member would have replied by then, at least with TRYAGAIN.
     if (silentMs >= this.#settings.requestTimeoutMs) this.#laneWith(connection)?.retire()
   }
 
@@ -210,8 +213,9 @@ export class Router implements ConnectionOwner {
   }
 
   /**
-   * Returns the lane of the member that serves the request's key. Returns the shared lane if that
-   * member is unknown or its lane is not connected yet.
+   * Returns the lane (request queue and connection) of the member that serves the request's key. If
+   * that member is unknown or not connected yet, returns the shared lane, which takes requests for
+   * any key.
    */
   #laneOf({ key, redirected, effect }: Request): Lane {
     const member = key === undefined || redirected ? undefined : this.#map?.ownerOf(key)
@@ -243,7 +247,7 @@ export class Router implements ConnectionOwner {
 
   /**
    * Retries a request with backoff, up to `MAX_RETRIES` times. The first retry is immediate, unless
-   * `patiently` says that the server asked for a delay.
+   * the argument `patiently` is true because the server has asked the client to wait.
    */
   #retry(request: Request, error: Error, patiently: boolean): void {
     request.lastError = error
@@ -351,14 +355,15 @@ export class Router implements ConnectionOwner {
     const quiet = ![...this.#connections].some(({ silent }) => silent)
     for (const [id, lane] of this.#lanes) {
       const member = map?.members.get(lane.member?.runId ?? '')
-      // If a member's lane is connected to a different member, drop the lane, so that the next
-      // request connects directly. Do not do that while any connection is silent.
+      // A lane that is meant for one member can end up connected to another member, through a
+      // configured address. Drop such a lane, so that the next request connects to the right member
+      // directly. Keep it, though, while any connection has stopped responding.
       const detour = member?.online === true && lane.connection?.runId !== member.runId
       if ((member === undefined || !lane.usable || (quiet && detour)) && lane.retire()) this.#lanes.delete(id)
     }
     for (const connection of this.#connections) {
-      // A server process that is missing from the slot map has been replaced by a restart, so it
-      // counts as dead, like a member that is marked offline.
+      // The server at the other end of this connection counts as dead if the slot map marks it
+      // offline, or no longer lists its `runId`, as happens after a restart.
       const isDead = map !== null && connection.greeted && map.members.get(connection.runId)?.online !== true
       if (isDead && connection.silent) {
         connection.destroy(

@@ -39,8 +39,8 @@ export type Command = readonly Argument[]
 export interface Nature {
   readonly effect: Effect
   /**
-   * The key that all commands of the request use, if there is exactly one. The request is routed by
-   * it.
+   * The key by which the request is routed. It is set only if all commands of the request use this
+   * one key.
    */
   readonly key?: string | Uint8Array
   /** If true, the request fails immediately instead of waiting for an unresponsive member. */

@@ -2,8 +2,9 @@
  * Single flight: concurrent callers for the same key share one load. The result is not cached: a
  * later caller starts a new load.
  *
- * A write of the key ends the sharing, because the load may return the replaced value. Callers that
- * joined before the write still receive this value. Later callers start a new load.
+ * Once the key is written, no new caller joins its load in progress, because that load may return
+ * the old value. Callers that joined before the write still receive the result of that load. Later
+ * callers start a new load.
  */
 import { AbortError } from './errors.ts'
 import { checkKey } from './options.ts'
@@ -30,8 +31,9 @@ export class SingleFlight<T> {
    * `fetch`. The signal that `fetch` receives is aborted when the key is written or one of `tags`
    * is invalidated.
    *
-   * Once `fetch` has called `seal`, its value may be too old for new callers. They wait for it to
-   * end, and then share a new load. If the sealed load fails, they receive its error.
+   * `fetch` also receives a function `seal`, with which it declares that its result may be too old
+   * for callers that arrive from then on. Such callers wait until the sealed load has ended, and
+   * then share a new load. If the sealed load fails, they receive its error.
    */
   fly(key: string, fetch: Fetch<T>, tags: Flight<T>['tags'] = []): Promise<T> {
     const underway = this.#flights.get(key)

@@ -1,7 +1,8 @@
 /**
- * Slot map: the member that serves each key, from CLUSTER OWNERS. A slot is the CRC16/XMODEM of the
- * key modulo 16,384, or of the part between the first `{` and the next `}` if that part is not
- * empty (Redis Cluster specification, "Key distribution model").
+ * Slot map: the member that serves each key, as the command CLUSTER OWNERS reports it. The slot of
+ * a key is its CRC16/XMODEM modulo 16,384. If the key has a non-empty hash tag, the part between
+ * the first `{` and the next `}`, only that tag is hashed (Redis Cluster specification, "Key
+ * distribution model").
  */
 import { type Address, addressOf } from './address.ts'
 import { arrayOf, bytesOf } from './reply-shape.ts'
