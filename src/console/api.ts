@@ -1,4 +1,4 @@
-/** Requests to the member that served the page. */
+/** Sends the console's HTTP requests to the member that served the page. */
 
 export class ApiError extends Error {
   /** The HTTP status, or 0 if there was no response. */
@@ -9,7 +9,9 @@ export class ApiError extends Error {
     this.status = status
   }
 
-  /** True if the login is missing, or lacks a permission. */
+  /**
+   * True if the server refused the request because the user is not logged in or lacks a permission.
+   */
   get isRefused(): boolean {
     return this.status === 401 || this.status === 403
   }

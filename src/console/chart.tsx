@@ -1,6 +1,6 @@
 /**
- * Chart: one of the small charts that share a time axis and a cursor. uPlot draws the lines. The
- * names of the lines are at their ends, so that there is no legend.
+ * Chart: a small line chart, drawn with uPlot. All charts of the page share a time axis and a
+ * cursor. Each line is labelled at its right end, so no legend is needed.
  */
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'

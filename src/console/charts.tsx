@@ -19,7 +19,10 @@ interface Measure {
   readonly format: (value: number) => string
   readonly axis?: (value: number) => string
   readonly lines: (history: History) => readonly ChartLine[]
-  /** Returns the line of one member, for the view by member. */
+  /**
+   * Returns the chart line of the member with this name. It is used when the chart shows one line
+   * for each member.
+   */
   readonly of: (history: History, name: string) => Line
   readonly scale: (lines: readonly Line[]) => Scale
   /**

@@ -27,7 +27,10 @@ export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
   unknown: 'No trace',
 }
 
-/** The advice that is shown to the user, by the most frequent reason for misses. */
+/**
+ * For each reason for cache misses, the advice that is shown to the user if that reason is the most
+ * frequent one.
+ */
 const ADVICE: Readonly<Record<MissReason, string>> = {
   evicted: 'The cache is too small for the keys that are read. Top shows which prefix fills it.',
   expired: 'Keys are still read after their time to live. A longer one gives more hits.',
@@ -41,7 +44,7 @@ const ADVICE: Readonly<Record<MissReason, string>> = {
 
 interface Props {
   readonly database: number
-  /** The key to explain. Empty if the user has not entered one. */
+  /** The cache key that the user wants explained. Empty if the user has not entered a key. */
   readonly name: string
   readonly numbers: MemberNumbers
 }

@@ -11,12 +11,12 @@ import type { Overview } from '../observability/overview/overview-types.ts'
  */
 const SAMPLES = 180
 /**
- * Each request fetches this many of the latest sampling intervals again, because the samples of
- * some members may have been missing last time.
+ * Each request for new metric samples also fetches this many of the most recent sampling intervals
+ * again, because the samples of some members may have been missing last time.
  */
 const OVERLAP = 2
 
-/** One value for each sampling step. `null` is a gap in the line. */
+/** A line of a chart, with one value for each sampling interval. `null` is a gap in the line. */
 export type Line = readonly (number | null)[]
 
 export class History {

@@ -17,8 +17,8 @@ export function sourceTree(json: string): SourceTree {
 }
 
 /**
- * Takes the truncated beginning of a JSON array or object, and returns its complete items as valid
- * JSON. Returns `null` if no item is complete.
+ * Repairs JSON that was cut off: given the beginning of an array or object, returns valid JSON with
+ * only the complete items. Returns `null` if no item is complete.
  */
 export function firstItems(start: string): string | null {
   let depth = 0

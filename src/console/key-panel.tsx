@@ -271,8 +271,8 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
 }
 
 /**
- * Returns the icon for a missing key: a warning if the cache has removed the key without any client
- * asking for it.
+ * Returns the icon for a missing key. The icon is a warning if the cache removed the key on its
+ * own, without a request from a client.
  */
 export function absenceIcon({ reason }: Absence): IconName {
   return reason === 'evicted' || reason === 'lost' || reason === 'conflict' ? 'warn' : 'gone'

@@ -20,7 +20,8 @@ const PAUSE_MS = 150
 type Match = 'prefix' | 'suffix'
 
 /**
- * A list of keys with the search that produced it. The input field may already have a newer search.
+ * A list of keys, together with the search text that produced it. The user may have typed a newer
+ * search text in the meantime.
  */
 interface Found extends KeyList {
   readonly text: string

@@ -21,7 +21,8 @@ import { TopView } from './top.tsx'
 const INTERVAL_MS = 1000
 /**
  * If the request for the overview takes longer than this, the page stops showing the cluster's
- * health. The limit is above the 2 s for which the serving member waits for the other members.
+ * health. The member that answers the request waits up to 2 s for the other members, so this
+ * timeout must be longer than that.
  */
 const TIMEOUT_MS = 4000
 

@@ -20,7 +20,10 @@ import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
 
 const LEVEL_CLASSES = { ok: '', warn: 'warned', bad: 'failed' } as const
-/** How many slots one mark of the slot map stands for. */
+/**
+ * The overview draws each member's slots as a row of small marks. One mark stands for this many
+ * slots.
+ */
 const SLOTS_PER_MARK = 64
 const FULL_SHARE = 0.95
 
@@ -241,8 +244,8 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
   const dialog = useRef<HTMLDialogElement>(null)
   const hasReplicas = members.length > 1
   const unserved = groups.filter(({ primary }) => primary === null).reduce((sum, { slots }) => sum + slots, 0)
-  // All rows of the slot map use the same number of columns: that of the member with the most
-  // marks. So the marks have the same width in every row.
+  // The slot map draws each member's slots as a row of marks. Give every row as many columns as the
+  // longest row needs, so that the marks have the same width in all rows.
   const columns = Math.max(
     1,
     ...members.map(({ name }) =>

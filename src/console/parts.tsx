@@ -1,4 +1,4 @@
-/** Small parts that several views use. */
+/** Small UI components that several views of the console use. */
 import type { ComponentChildren, JSX } from 'preact'
 import { countOf } from '../lib/words.ts'
 

@@ -1,4 +1,4 @@
-/** Scales of the charts: round limits with labelled ticks. */
+/** Computes the vertical scales of the charts, with round limits and labelled ticks. */
 import type { Scale } from './chart.tsx'
 import type { Line } from './history.ts'
 

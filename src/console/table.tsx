@@ -49,8 +49,8 @@ export function Table<Row>({ rows, columns, empty }: TableProps<Row>): JSX.Eleme
 }
 
 /**
- * Returns a column with a bar and a percentage. The bar is relative to the largest row, and the
- * number is the share of `total`.
+ * Returns a table column that shows a bar and a percentage for each row. The bar's length is
+ * relative to the largest value in the table, and the percentage is relative to `total`.
  */
 export function shareColumn<Row>(
   title: string,

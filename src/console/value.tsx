@@ -15,7 +15,8 @@ const ROW_BYTES = 16
 /** How many items of an object or array are shown at first. */
 const PART = 100
 /**
- * The tree of a value is initially expanded to at most this many rows. The rest starts collapsed.
+ * When a JSON value is first shown as a tree, at most this many rows are expanded. The remaining
+ * nodes start collapsed.
  */
 const OPEN_ROWS = 1000
 
@@ -68,8 +69,8 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
 }
 
 /**
- * Decodes UTF-8, or returns `null` for other bytes. Unless `isComplete`, the last character may be
- * cut off.
+ * Decodes UTF-8, or returns `null` if the bytes are not valid UTF-8. If `isComplete` is false, the
+ * bytes are only the start of a value, so a truncated last character is tolerated.
  */
 function decode(part: Uint8Array, isComplete: boolean): string | null {
   try {
