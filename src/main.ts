@@ -4,7 +4,8 @@
  *
  * Exit codes: 0 after a stop, even if some slots could not be transferred (see the log), and after
  * `--help` and `--version`. 1 if a stop timed out or could not write all changes to disk, if a
- * newer process with the same name runs, or if the start failed. 2 for invalid options.
+ * newer process with the same member name is running, or if the start failed. 2 for invalid
+ * options.
  */
 import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
