@@ -76,9 +76,10 @@ export class InvalidationRules implements Rules {
   }
 
   /**
-   * Forgets the prefix rules that were created at or before `oldMs`. While there are still too many
-   * rules, also forgets the oldest remaining ones, but none created after `spreadMs`, because those
-   * may not have reached all members yet.
+   * Forgets old invalidation rules for prefixes. All rules that were created at or before `oldMs`
+   * are forgotten. If too many remain, the oldest of those are forgotten too. A rule that was
+   * created after `spreadMs` is exempt from this second step, because it may not have reached all
+   * members yet.
    */
   forget(oldMs: number, spreadMs: number): void {
     let left = this.prefixes.size

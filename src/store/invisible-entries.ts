@@ -5,8 +5,8 @@
  * The sorted index finds them by their prefix. Without that index, all entries are examined. Until
  * the removal is complete, the prefix is listed in `Indexes.invisible`, and reads check entries
  * with that prefix against the rules. Before the digest of a slot is compared with another
- * member's, the slot's hidden entries are removed, because the two members may be at different
- * points of the removal.
+ * member's, the slot's hidden entries are removed, because one member may already have removed more
+ * of them than the other.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -15,25 +15,29 @@ import type { Indexes } from './indexes/indexes.ts'
 import { TableCursor } from './indexes/table-cursor.ts'
 
 /**
- * The fewest entries that one step examines. Smaller steps would sort the same leaf of the index
- * again and again.
+ * The fewest entries that one step examines when it searches for invalidated entries. Smaller steps
+ * would sort the same leaf of the index again and again.
  */
 const MIN_STEPS = 256
 
 export class InvisibleEntries {
   readonly #indexes: Indexes
   /**
-   * The key at which the scan for hidden entries continues, within the oldest prefix that still
-   * needs cleaning. `null` before that scan starts.
+   * Invalidated prefixes are cleaned up one at a time, by scanning their keys in order. This is the
+   * key at which the current scan continues, or `null` if the scan has not started.
    */
   #from: Buffer | null = null
   readonly #cursor: TableCursor
   /**
-   * How many of the invalidated prefixes were waiting when the current pass over all entries began.
-   * These are clean when the pass ends. 0 if no pass is in progress.
+   * Without a sorted index, invalidated entries are found by a pass over all entries. This is the
+   * number of invalidated prefixes that awaited cleanup when the current pass began. These prefixes
+   * are clean when the pass ends. 0 if no pass is in progress.
    */
   #passPrefixes = 0
-  /** For each slot, 1 if its invisible entries were removed after the last rule was added. */
+  /**
+   * For each slot, 1 if its invalidated entries have been removed since the last invalidation rule
+   * was added.
+   */
   readonly #isClean = new Uint8Array(SLOT_COUNT)
 
   constructor(indexes: Indexes) {
@@ -41,15 +45,17 @@ export class InvisibleEntries {
     this.#cursor = new TableCursor(indexes.tables)
   }
 
-  /** Schedules the removal of the entries with this prefix that a new rule has hidden. */
+  /**
+   * Schedules the removal of the entries that a new invalidation rule for this prefix has hidden.
+   */
   add(prefix: Buffer): void {
     this.#indexes.invisible.push(prefix)
     this.#isClean.fill(0)
   }
 
   /**
-   * Examines the next `steps` or more entries, and returns the addresses of the invisible ones. The
-   * caller must remove these at once.
+   * Examines the next `steps` or more entries, and returns the addresses of those that an
+   * invalidation rule hides. The caller must remove these at once.
    */
   next(steps: number): readonly number[] {
     const { invisible, records } = this.#indexes
@@ -98,7 +104,8 @@ export class InvisibleEntries {
   }
 
   /**
-   * Returns the addresses of the invisible entries of a slot. The caller must remove these at once.
+   * Returns the addresses of a slot's entries that an invalidation rule hides. The caller must
+   * remove these at once.
    */
   inSlot(slot: number): readonly number[] {
     if (this.#indexes.invisible.length === 0 || this.#isClean[slot] === 1) return []

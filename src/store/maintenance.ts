@@ -11,7 +11,7 @@ import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import { SWEEP_INTERVAL_MS, SWEEP_SLICE_MS } from './options.ts'
 import type { DropReason, Store } from './store.ts'
 
-/** Number of entries between two checks of the clock. */
+/** The number of entries that a sweep examines between two readings of the clock. */
 const STEPS = 50
 
 export interface MaintenanceParts {

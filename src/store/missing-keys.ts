@@ -8,8 +8,9 @@
  * primary may have stored a value in between. A dropped version is never given out again, so
  * dropping one needlessly can only abort a transaction.
  *
- * Only the hash of a key is kept. The versions are in two generations. When the young generation is
- * full, it replaces the old one.
+ * Only the hash of a key is kept. To bound the memory, the versions are kept in two maps, a young
+ * and an old one. When the young map is full, it becomes the old one, and the previous old map is
+ * dropped.
  */
 import { compareStamps, type Stamp, type Version, ZERO_STAMP } from '../model/version.ts'
 import { KEPT_MISSING_KEYS } from './options.ts'
@@ -20,7 +21,10 @@ interface Missing {
 }
 
 export class MissingKeys {
-  /** True until the first missing key is watched, so that writes can skip this table. */
+  /**
+   * True until a client first watches a key that does not exist. Until then, writes need not update
+   * this table.
+   */
   isUnused = true
   readonly #hashOf: (key: Buffer) => number
   /**
@@ -35,8 +39,8 @@ export class MissingKeys {
   }
 
   /**
-   * Returns the version that `watch` gave a missing key. Returns `null` if the key has had a value
-   * since then, or if its slot has started a new term.
+   * Returns the version that a nonexistent key was given when a client watched it. Returns `null`
+   * if the key has had a value since then, or if the key's slot has started a new term.
    */
   versionOf(key: Buffer, term: Stamp | null): Version | null {
     return this.#versionAt(this.#hashOf(key) | 0, term)
@@ -48,8 +52,8 @@ export class MissingKeys {
   }
 
   /**
-   * Returns the version of a key that has no value. If the key has no version yet, it gets
-   * `unused`, which must be a version that was never given out before.
+   * Returns the version by which WATCH tracks a key that has no value. If the key has no such
+   * version yet, it gets the version `unused`, which must never have been given out before.
    */
   watch(key: Buffer, term: Stamp | null, unused: Version): Version {
     const hash = this.#hashOf(key) | 0

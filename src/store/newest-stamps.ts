@@ -1,8 +1,8 @@
 /**
- * Newest stamps: tracks the highest stamp of all entries, and the time of the latest write in each
- * slot and each database. The store can therefore tell, without examining any entry, that a flush
- * covers all entries. If a flush leaves some entries, only the slots with writes after the flush
- * need to be recounted.
+ * Newest stamps: tracks the highest version stamp of all entries, and the time of the latest write
+ * in each slot and each database. With these, the store can tell whether a flush covers all entries
+ * without examining any of them. If some entries are newer than the flush, only the slots with such
+ * entries need to be recounted.
  */
 
 import type { Entry } from '../model/entry.ts'
@@ -27,8 +27,8 @@ export class NewestStamps {
   }
 
   /**
-   * The highest stamp that was stored, either in the version of an entry or with its tags.
-   * `ZERO_STAMP` if the store is empty.
+   * The highest stamp of any entry that was stored. An entry's version has a stamp, and so do its
+   * tags. `ZERO_STAMP` if the store is empty.
    */
   get highest(): Stamp {
     return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
@@ -72,8 +72,8 @@ export class NewestStamps {
   }
 
   /**
-   * Loads the latest write times of the slots that this batch writes to into the CPU cache, so that
-   * the later calls of `note` do not wait for memory one by one.
+   * Prefetches the latest write time of each slot that this batch writes to. The later calls of
+   * `note` then find these times in the CPU cache, and do not wait for memory one by one.
    */
   prefetch({ count, slot, valueStart }: RequestBatch): void {
     let sum = 0

@@ -11,9 +11,9 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
- * The headroom: a share of the memory that a member with replicas keeps free in addition to the
- * reserve, for writes that several primaries replicate to it at the same time. Higher: fewer
- * entries fit. Lower: more bursts exceed the memory limit.
+ * The headroom: a share of the memory that a member keeps free if it stores replicas, in addition
+ * to `RESERVE_SHARE`. It absorbs the writes that several primaries replicate to the member at the
+ * same time. Higher: fewer entries fit. Lower: more bursts exceed the memory limit.
  */
 export const HEADROOM_SHARE = 1 / 32
 /**
@@ -78,15 +78,16 @@ export const SEGMENTS = 64
 export const MIN_SEGMENT_BYTES = 64 * 1024
 export const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
 /**
- * The part of the memory limit for the records of removed keys. Higher: `EXPLAIN` knows older
- * removals.
+ * The share of the memory limit for the table that records why keys were removed. Higher: `EXPLAIN`
+ * can report older removals.
  */
 export const REMOVED_SHARE = 1 / 1024
 
 /**
- * An access epoch ends when new entries have filled this share of the memory, or after this time.
- * The first read of an entry in each epoch is reported to its other copies. Lower: copies agree
- * better on the last read, but more reads are reported.
+ * A read is reported to the other members that store the entry, but only once per entry in each
+ * access epoch. An epoch ends when new entries have filled this share of the memory, or after this
+ * time. Lower: the members agree better on when an entry was last read, but more reads are
+ * reported.
  */
 export const EPOCH_SHARE = 1 / 8
 export const MAX_EPOCH_MS = 240_000
@@ -94,8 +95,8 @@ export const MAX_EPOCH_MS = 240_000
 // Settings for the size advisor, which estimates how many misses a larger store would have.
 
 /**
- * The size advisor remembers a sample of the evicted keys. The sample has about this many keys for
- * each amount of evicted data that equals the store's memory.
+ * The size advisor remembers a sample of the evicted keys. While the store evicts as much data as
+ * fits into its memory, about this many keys are sampled.
  */
 export const ADVICE_KEYS = 500
 /**
@@ -109,25 +110,30 @@ export const ADVICE_PERIOD_MS = 300_000
 // Settings for background work.
 
 /**
- * If a collection will soon be copied to a block that is at least this many bytes larger, the store
- * frees that block in advance, and holds it for this time. With a higher size, more commands that
- * trigger such a copy must first evict or move entries themselves.
+ * A growing collection must be copied to a larger block from time to time. If it will soon grow by
+ * at least `EXPECTED_FROM_BYTES`, the store frees that block in advance, and holds it for
+ * `EXPECTED_MS`. With a higher size, more commands that trigger such a copy must first evict or
+ * move entries themselves.
  */
 export const EXPECTED_FROM_BYTES = 64 * 1024
 export const EXPECTED_MS = 10_000
 /**
- * A growing collection will need a larger block, and each command that extends it helps to free
- * that block in advance: one step of work per this many bytes of the command. Higher: more work is
- * left for the command that finally needs the block. Lower: the commands before it take longer.
+ * A growing collection will need a larger block, and each command that extends the collection helps
+ * to free that block in advance. The command does one step of that work for each
+ * `GROWTH_BYTES_PER_STEP` bytes of its own length. Higher: more work is left for the command that
+ * finally needs the block. Lower: the commands before it take longer.
  */
 export const GROWTH_BYTES_PER_STEP = 12
 
 /**
- * Interval of sweeps when nothing is due. Higher: expired entries are counted and use memory for
- * longer.
+ * The pause between two sweeps for expired entries, if the last sweep has left no work. Higher:
+ * expired entries stay in the key counts and use memory for longer.
  */
 export const SWEEP_INTERVAL_MS = 100
-/** The longest time that requests wait for a sweep. Higher: less overhead, longer waits. */
+/**
+ * The longest time that one sweep for expired entries runs, during which requests wait. Higher:
+ * less overhead, longer waits.
+ */
 export const SWEEP_SLICE_MS = 2
 
 // Settings for searches by prefix and suffix.
@@ -138,7 +144,7 @@ export const SWEEP_SLICE_MS = 2
  * rebuilt.
  */
 export const UNUSED_INDEX_MS = 3_600_000
-/** Number of entries that one step adds to a search index, which takes about 1 ms. */
+/** A search index is built in steps of this many entries. One step takes about 1 ms. */
 export const INDEX_STEPS = 512
 
 // Settings for invalidation rules.

@@ -2,9 +2,9 @@
  * Prefix rules: finds the invalidation rules whose prefix matches a key, among up to a few thousand
  * rules.
  *
- * The rules are in a hash table by prefix. For each prefix length that occurs, the key's prefix of
- * that length is looked up. The hash (FNV-1a) is computed incrementally from one length to the
- * next. That takes about 10 ns for each length, and allocates nothing.
+ * The rules are in a hash table by prefix. For each distinct length among these prefixes, that many
+ * leading bytes of the key are looked up in the table. The hash (FNV-1a) is computed incrementally
+ * from one length to the next. That takes about 10 ns for each length, and allocates nothing.
  */
 import { type Bytes, startsWith } from '../lib/bytes.ts'
 import type { PrefixRule } from '../model/invalidation-rule.ts'
@@ -18,7 +18,7 @@ export class PrefixRules {
   readonly #rules = new Map<number, readonly PrefixRule[]>()
   /** The lengths of all prefixes, in ascending order. */
   #lengths: readonly number[] = []
-  /** The number of prefixes by length. */
+  /** For each prefix length, the number of rules whose prefix has that length. */
   readonly #counts = new Map<number, number>()
   size = 0
 
@@ -49,7 +49,10 @@ export class PrefixRules {
     this.#count(rule.prefix.length, -1)
   }
 
-  /** The rule with the latest stamp for the key `key[start, end)`, or `null`. */
+  /**
+   * Returns the newest rule whose prefix matches the key `key[start, end)`, or `null` if no rule
+   * matches.
+   */
   latest(key: Bytes, start: number, end: number): PrefixRule | null {
     let latest: PrefixRule | null = null
     let hash = SEED

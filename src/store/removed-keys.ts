@@ -3,8 +3,9 @@
  * removals that no client requested, and deletions whose tombstone is gone.
  *
  * Only a fingerprint of each key is kept, in buckets of eight. If a bucket is full, its oldest
- * record is replaced. So a bucket is complete back to the time of its oldest record. In the rare
- * case that two keys have the same fingerprint, the only harm is a wrong explanation.
+ * record is replaced. So a bucket has every removal of its keys since the time of its oldest
+ * record. In the rare case that two keys have the same fingerprint, the only harm is a wrong
+ * explanation.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -18,8 +19,9 @@ const REASON_CODES = 8
 
 const BUCKET = 8
 /**
- * A record has two 32-bit words: the key's fingerprint, and the time with the reason. So a bucket
- * fills one cache line.
+ * The record of a removed key has two 32-bit words. One is the key's fingerprint, and the other has
+ * the time and the reason of the removal. A bucket of eight records therefore fills one CPU cache
+ * line.
  */
 const RECORD_WORDS = 2
 const BUCKET_WORDS = BUCKET * RECORD_WORDS
@@ -30,8 +32,9 @@ export class RemovedKeys {
   readonly #sinceMs: number
   readonly #buckets: number
   /**
-   * The records. The second word of each is 8 times the seconds since `#sinceMs` (at least 1), plus
-   * the index of the reason.
+   * The records of removed keys, with two words each. The first word is the key's fingerprint. The
+   * second is `8 * seconds + reason`, where the seconds count from `#sinceMs` (at least 1) and the
+   * reason is an index into `REASONS`.
    */
   readonly #words: Uint32Array
 
@@ -48,8 +51,8 @@ export class RemovedKeys {
   }
 
   /**
-   * Records the removal of a key, in place of its earlier record or the oldest one in its bucket.
-   * Allocates nothing.
+   * Records the removal of a key. The new record replaces the key's earlier record if there is one,
+   * and otherwise the oldest record in the key's hash bucket. Allocates nothing.
    */
   add(key: Bytes, start: number, end: number, reason: (typeof REASONS)[number], ms: number): void {
     const words = this.#words
@@ -68,8 +71,8 @@ export class RemovedKeys {
   }
 
   /**
-   * Returns the last recorded removal of a key. Without a record, the reason is `null`, and `ms` is
-   * how far back the records reach.
+   * Returns the last recorded removal of a key. If there is no record, the result has the reason
+   * `null`, and its `ms` is the time since which a removal would still be on record.
    */
   find(key: Bytes): Removal {
     const words = this.#words

@@ -2,9 +2,10 @@
  * The implementation of the store. Entries and indexes are outside the JavaScript heap, so that ten
  * million entries cause no work for the garbage collector.
  *
- * - Memory: an arena of fixed segments (`arena.ts`) has records, the hash table and both sorted
- *   indexes. Together with small tables outside it, this is `allocatedBytes`, which stays below
- *   `maxMemoryBytes`, except to complete an atomic unit, or until other primaries have evicted.
+ * - Memory: an arena of fixed segments (`arena.ts`) holds the records, the hash table and both
+ *   sorted indexes. The arena and some small tables outside it make up `allocatedBytes`, which
+ *   normally stays below `maxMemoryBytes`. It may exceed that limit to complete a transaction or
+ *   script, or while replicated entries wait for their primaries to evict.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`search-indexes.ts`, `key-search.ts`).
  * - Overwrites: in place if the new record fits, else in a new block.
@@ -15,8 +16,8 @@
  * - Tags: a rule (`tag-rules.ts`) makes the entries with a tag (`tag-index.ts`) expire.
  *
  * At most 32 GiB can be addressed. The cost of an operation is proportional to what is requested. A
- * large value may evict thousands of small entries, and a flush examines the slots with later
- * entries.
+ * large value may evict thousands of small entries, and a flush examines the slots that have
+ * entries newer than the flush.
  */
 
 import assert from 'node:assert/strict'
@@ -95,12 +96,15 @@ const DIRECTORY_SHARE = 1 / 73
  */
 const MAX_OUTSIDER_BYTES = 64 * 1024
 
-/** An entry that uses less than this share of its own segment moves to a smaller block. */
+/**
+ * A very large entry has a memory segment of its own. If the entry shrinks to less than this share
+ * of the segment, it is moved to a smaller block.
+ */
 const MIN_OWN_USE = 7 / 8
 
 /**
- * The number of entries that an invalidation of tags examines synchronously. Sweeps do the rest, if
- * there is any.
+ * When tags are invalidated, this many entries are examined at once. Background sweeps examine any
+ * that remain.
  */
 const TAG_STEPS = 256
 
@@ -126,7 +130,10 @@ export class SlabStore implements Store {
   readonly #scanned = new Entry()
   readonly #invalid = new Entry()
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
-  /** The number of the tag rule that is being applied to the entries in the tag index. */
+  /**
+   * The sequence number of the invalidation rule for a tag that is currently being applied to the
+   * stored entries.
+   */
   #tagRule = 0
   /**
    * A cache of the last two buffers that were found to be outside the arena. There are two because
@@ -232,7 +239,10 @@ export class SlabStore implements Store {
     if (advisor.isSampled(hash)) advisor.onMiss(hash, this.#indexes.rules.latestMs(key, start, end), nowMs)
   }
 
-  /** Returns a visible entry in `into`, and counts the access. */
+  /**
+   * If the entry at `address` is visible to clients, decodes it into `into`, records the read and
+   * returns true. Otherwise returns false.
+   */
   #read(address: number, slot: number, nowMs: number, into: Entry): boolean {
     if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
     this.#indexes.records.readInto(address, into)
@@ -331,8 +341,9 @@ export class SlabStore implements Store {
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
-    // Bytes that lie in the arena are normally copied first, because the write may move them. A
-    // value that was changed in place skips that copy, as long as its record does not move.
+    // If the new entry's bytes lie in the store's own memory, copy them first, because the write
+    // may move or overwrite them. A value that was changed in place needs no copy, as long as its
+    // record stays where it is.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)
     const mark =
@@ -522,8 +533,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Searches the sorted indexes. O(log n) for the first entry and O(1) for each further one. With a
-   * rare suffix, O(matches) for the first and O(log n) for each further one.
+   * Searches for keys by prefix and suffix, using the sorted indexes. The first result costs O(log
+   * n), and each further one O(1). If few keys have the suffix, the first result costs O(keys with
+   * the suffix), and each further one O(log n).
    */
   search(
     query: SearchQuery,
@@ -704,8 +716,9 @@ export class SlabStore implements Store {
     const added = rules.filter((rule) => tagRules.raise(rule, stampMs))
     if (added.length === 0) return
     this.log?.tagsInvalidated(added)
-    // Replaying the log from disk can add any number of tag rules. If there are too many, apply all
-    // of them to the entries now, because only an applied rule may be forgotten.
+    // Replaying the log from disk can add any number of invalidation rules for tags. If there are
+    // too many, apply all of them to the stored entries now, so that the oldest rules can be
+    // forgotten. A rule may be forgotten only after it has been applied.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
     if (isOverfull) tagRules.forget(Number.NEGATIVE_INFINITY, stampMs)
@@ -798,8 +811,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Replaces the stored entry that the evictor has pinned for this write by `entry`. Returns false
-   * if there is not enough memory.
+   * Overwrites a stored entry with `entry`. The address of the stored entry is in
+   * `#evictor.pinned`, which protects it from eviction. Returns false if there is not enough
+   * memory.
    */
   #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
@@ -823,9 +837,10 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Writes an entry into a block. A very large value (`OWN_BUFFER_BYTES` or more) is not copied to
-   * another buffer if it is already in the block's buffer, or if the caller has handed its buffer
-   * over to the store. The value is then only shifted within its buffer.
+   * Writes an entry into a block. For a very large value (`OWN_BUFFER_BYTES` or more), a copy to
+   * another buffer is avoided in two cases: the value is already in the block's buffer, or the
+   * caller has handed the value's buffer over to the store. The value is then only shifted within
+   * its buffer.
    */
   #write(block: number, entry: Entry, writer: number): void {
     const { arena, records } = this.#indexes
@@ -854,17 +869,18 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the block for the new version of an entry that shares its segment with others: the
-   * entry's current block or a new one. Returns 0 if there is not enough memory. Only the
-   * difference in size must be freed, because the reserve of free memory can hold both blocks
-   * during the write.
+   * Returns the block in which to write the new version of an entry of ordinary size: its current
+   * block, or a new one. Returns 0 if there is not enough memory. Only the difference in size is
+   * freed by eviction, because the store always keeps enough memory free to hold both blocks during
+   * the write.
    */
   #blockFor(granules: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
     const evictor = this.#evictor
     const oldGranules = arena.sizeOf(evictor.pinned)
     if (granules <= oldGranules) return evictor.pinned
-    // A deletion may use all of the reserve, so that a full store can always be emptied.
+    // A tombstone needs no check for free memory. It may use all of the memory that is normally
+    // kept free, so that keys can be deleted even from a full store.
     if (!entry.tombstone) {
       const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
       if (!(isLarger ? evictor.makeRoom(granules, oldGranules) : evictor.makeRoomInReserve(granules - oldGranules)))
@@ -907,8 +923,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Applies pending invalidations to an entry before it is changed. Returns its address, or 0 if a
-   * rule has hidden it and it is now removed.
+   * Applies the invalidation rules to an entry that is about to be changed, in case the background
+   * sweep has not reached it yet. Returns the entry's address, or 0 if the entry was invalidated
+   * and is now removed.
    */
   #withoutInvisible(address: number): number {
     if (address !== 0 && this.#indexes.hasInvalidTag(address)) this.#end(address)
@@ -919,8 +936,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Applies pending invalidations to the entry at the address `found`. Saves the resulting address
-   * in `handle`, so that a following `apply` need not look the key up again.
+   * Applies the invalidation rules to the entry at the address `found`, which is about to be
+   * changed. Returns the entry's address, or 0 if it was removed. Also saves the result in
+   * `handle`, so that a following `apply` need not look the key up again.
    */
   #forChange(found: number, hash: number, handle: EntryHandle | undefined): number {
     const address = this.#withoutInvisible(found)
@@ -931,7 +949,10 @@ export class SlabStore implements Store {
     return address
   }
 
-  /** Applies new tag rules to up to `steps` stored entries. Returns whether work remains. */
+  /**
+   * Applies new invalidation rules for tags to the stored entries, and examines at most `steps`
+   * entries. Returns whether work remains.
+   */
   #applyTagRules(steps: number): boolean {
     const { tagRules, tags } = this.#indexes
     for (let left = steps; left > 0 && tagRules.applied < tagRules.last; left--) {
@@ -1010,9 +1031,9 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Whether a buffer is outside the arena. The check costs half as much as a whole write, so the
-   * last two buffers found to be outside are cached. The cache cannot go stale, because a buffer
-   * always refers to the same memory.
+   * Whether a buffer is outside the store's own memory (the arena). The check costs half as much as
+   * a whole write, so the last two buffers that were found to be outside are cached. The cache
+   * cannot go stale, because a buffer always refers to the same memory.
    */
   #isOutside(bytes: Buffer): boolean {
     if (bytes === this.#outsider || bytes === this.#earlierOutsider) return true
@@ -1026,8 +1047,9 @@ export class SlabStore implements Store {
 }
 
 /**
- * Returns the replacement for an entry whose tag was invalidated: the same version, but expired and
- * without a value. Only the primary removes it.
+ * Returns the replacement for an entry whose tag was invalidated. The replacement has the same
+ * version, but it is expired and has no value. It stays in the store until the primary of its slot
+ * removes it.
  */
 function endOf(entry: Entry): Entry {
   return entry.copy(false).markTagInvalidated()

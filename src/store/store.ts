@@ -1,5 +1,6 @@
 /**
- * The store of one member: entries by key, by slot, by prefix and by suffix, with a limit in bytes.
+ * The store of one member. It holds entries within a memory limit, and finds them by key, by slot,
+ * by prefix and by suffix.
  *
  * The store has no clock: callers pass `nowMs`, in ms since 1970 by the hybrid clock. It compares
  * versions but creates none, and reports removed entries only to `onDrop`. A returned `Entry`
@@ -10,7 +11,8 @@
  * once, and is removed by the next `sweep` or before any other entry is evicted.
  *
  * The store evicts only from `ownSlots`. An entry of another slot is a copy that its primary has
- * admitted, so it may exceed the limit by `MAX_OVERDRAFT_BYTES` until that primary has evicted.
+ * already accepted. To store such entries, the store may exceed its memory limit by
+ * `MAX_OVERDRAFT_BYTES`, until their primaries have evicted enough.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -39,7 +41,8 @@ export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
  *
  * - `applied`: the entry was stored.
  * - `same`: exactly this version was already there.
- * - `stale`: an entry that wins against it was there, or an invalidation rule covers the entry.
+ * - `stale`: an entry with a higher version was already there, or an invalidation rule covers the
+ *   entry.
  * - `full`: the limit is reached and nothing may be evicted (`noeviction`, or the entry alone
  *   exceeds the limit).
  *
@@ -53,8 +56,9 @@ export type RandomKeyOutcome = 'found' | 'none' | 'unfinished'
 export type { EvictionPolicy }
 
 /**
- * The caller should call `Store.makeRoom` before it stores an entry of this size or more. For a
- * smaller entry, `apply` evicts at most a few hundred others.
+ * Before storing an entry of this size or more, the caller should free memory for it in steps with
+ * `Store.makeRoom`. A smaller entry needs no such preparation, because storing it evicts at most a
+ * few hundred others.
  */
 export const MAKE_ROOM_BYTES: number = 32 * 1024
 
@@ -65,14 +69,14 @@ export interface StoreOptions {
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
-   * Returns the latest timestamp, in ms, that is certainly at least `ageMs` old at the time
-   * `nowMs`. The store uses it to decide when invalidation rules are forgotten. Default:
-   * `nowMs - ageMs`, which is right for a clock that never jumps.
+   * Returns a cutoff timestamp in ms: at the time `nowMs`, anything stamped at or before the cutoff
+   * is certainly at least `ageMs` old. The store uses the cutoff to decide which invalidation rules
+   * to forget. Default: `nowMs - ageMs`, which is right for a clock that never jumps.
    */
   readonly agedMs?: (nowMs: number, ageMs: number) => number
   /**
-   * Returns by how many ms the timestamps of new versions are ahead of the `nowMs` that callers
-   * pass (`model/hybrid-clock.ts`). Default: 0.
+   * Returns how many ms the clock for version timestamps is ahead of physical time, which callers
+   * pass as `nowMs` (see `model/hybrid-clock.ts`). Default: 0.
    */
   readonly leadMs?: () => number
   /**
@@ -87,7 +91,7 @@ export interface StoreOptions {
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
   /**
-   * Called for a read that should be reported to the other members with a copy of the entry
+   * Called for a read that should be reported to the other members that store a copy of the entry
    * (`eviction/access-epochs.ts`). `accessMark` has the entry's new last-access time and reuse
    * count. The callback must not call the store.
    */
@@ -113,8 +117,8 @@ export interface StoreStats {
   /** For each database, its number of entries and how many of them have an expiry. */
   readonly databases: readonly { readonly entries: number; readonly expiring: number }[]
   /**
-   * The memory that entries and indexes use, in bytes. Free blocks do not count, so it falls with
-   * each removal.
+   * The memory that entries and indexes use, in bytes. Free blocks are not included, so the number
+   * falls whenever an entry is removed.
    */
   readonly bytes: number
   /**
@@ -169,7 +173,10 @@ export interface Rules extends Iterable<InvalidationRule> {
    * prefix until old rules are forgotten, which takes some seconds.
    */
   readonly isFull: boolean
-  /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
+  /**
+   * The highest stamp of all invalidation rules, or `ZERO_STAMP` if there are none. A new write
+   * must get a higher stamp, because a rule could otherwise hide it.
+   */
   readonly highest: Stamp
   /**
    * Whether an invalidation rule hides an entry that has the key `key[start, end)` and was written
@@ -197,12 +204,15 @@ export interface Store {
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
   /**
-   * The epochs into which time is divided to limit the reports of reads: only the first read of an
-   * entry in each epoch is passed to `onAccess`.
+   * Reads are reported to `onAccess` at most once per entry in each period of time, which is called
+   * an epoch. This object tracks the epochs.
    */
   readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith'>
 
-  /** Counts an access to an entry, for a read that another member's copy has served. O(1). */
+  /**
+   * Records an access to an entry, because another member has served a read from its copy of the
+   * entry. O(1).
+   */
   touch(key: Buffer, start: number, end: number, nowMs: number): void
 
   /**
@@ -216,7 +226,8 @@ export interface Store {
 
   /**
    * Returns whatever is stored for a key, including tombstones and expired entries. Does not count
-   * as an access. `handle` keeps the position for `apply`. O(1).
+   * as an access. The entry's position is saved in `handle`, so that a following `apply` need not
+   * look the key up again. O(1).
    */
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
@@ -251,7 +262,10 @@ export interface Store {
    */
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean
 
-  /** Whether a further small entry can be stored. Evicts others if the policy allows that. */
+  /**
+   * Whether one more small entry can be stored. The check evicts entries to make space, if the
+   * policy allows that.
+   */
   hasRoom(nowMs: number): boolean
 
   /**
@@ -264,16 +278,18 @@ export interface Store {
   ownSlots: SlotSet
 
   /**
-   * The memory taken by replicas of other members' slots that this member would give up if writes
-   * needed the memory. The store counts it as evictable. Always 0 if the policy may evict all
-   * entries.
+   * The memory of the replica slots that this member would give up if writes needed the memory. The
+   * store counts this memory as evictable. Always 0 if the eviction policy may evict any entry.
    */
   yieldingBytes: number
 
-  /** The part of the limit that entries and their indexes can use. */
+  /** The part of the memory limit that is available for entries and their indexes, in bytes. */
   readonly capacityBytes: number
 
-  /** The memory that a member with replicas keeps free for replicated writes that are in flight. */
+  /**
+   * The bytes that a member keeps free if it stores replicas, so that it can accept the replicated
+   * writes that are still in flight.
+   */
   readonly headroomBytes: number
 
   /**
@@ -283,9 +299,9 @@ export interface Store {
   readonly freeBytes: number
 
   /**
-   * The bytes that could be added if every evictable entry were evicted, without using the memory
-   * that is kept free for replicated writes (`headroomBytes`). May be negative. Expired and
-   * invalidated entries count as used until they are removed. O(1).
+   * How many more bytes the store could take if it evicted every evictable entry. The memory that
+   * is kept free for replicated writes (`headroomBytes`) is not included. Expired and invalidated
+   * entries count as used memory until they are removed. The number may be negative. O(1).
    */
   readonly roomBytes: number
 
@@ -295,7 +311,8 @@ export interface Store {
   bytesFor(entry: Entry): number
 
   /**
-   * The bytes that the last `apply` has added to the used memory, not counting what it has evicted.
+   * How many bytes the last `apply` has added to the used memory. The entries that it has evicted
+   * are not subtracted.
    */
   readonly growthBytes: number
 
@@ -306,10 +323,10 @@ export interface Store {
   readonly evictsAnyKey: boolean
 
   /**
-   * Removes an expired entry, or evicts an entry from a slot that is in both `slots` and
-   * `ownSlots`. Never removes the key of `spared`. Returns the memory of the removed entry in
-   * bytes, or 0 if none was found. Pass the same `slots` object each time: the first call with an
-   * object costs O(slots), later ones O(log n).
+   * Removes one entry to free memory: an expired entry, or else an evictable entry from a slot that
+   * is in both `slots` and `ownSlots`. The entry with the same key as `spared` is never removed.
+   * Returns the memory of the removed entry in bytes, or 0 if none was found. Pass the same `slots`
+   * object each time: the first call with an object costs O(slots), later ones O(log n).
    */
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number
 
@@ -337,15 +354,16 @@ export interface Store {
   isOverdrawn(nowMs: number): boolean
 
   /**
-   * Removes the local copy of an entry that its primary has removed, if the copy has exactly this
-   * version. Leaves no tombstone. If `evictedMs` is given, the eviction statistics count the entry
-   * as evicted at that time. O(1).
+   * Removes the local copy of an entry that its primary has removed, but only if the copy has
+   * exactly this version. Leaves no tombstone. Pass `evictedMs` if the primary has evicted the
+   * entry. The eviction statistics then record an eviction at that time. O(1).
    */
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
   /**
-   * Notes that the indexes for this query are in use, and adds up to `maxSteps` entries to them.
-   * Returns whether `search` can answer at once. `sweep` also continues that work.
+   * Prepares the search indexes that this query needs, and returns whether `search` can answer at
+   * once. Marks these indexes as in use. If one is incomplete, inserts at most `maxSteps` more
+   * entries into it. `sweep` also continues to build an incomplete index.
    */
   prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean
 
@@ -360,9 +378,10 @@ export interface Store {
 
   /**
    * Visits live entries in ascending byte order of their keys until `visit` returns false or
-   * `maxSteps` entries were examined. Returns the last key, for use as `after`, or `null` at the
-   * end. `visit` must not change the store. Keys that exist during the whole search are visited
-   * exactly once. Unless `prepareSearch` has returned true, it first builds its index: O(n log n).
+   * `maxSteps` entries were examined. Returns the key at which it stopped, which the next query
+   * passes as `after`, or `null` if the search is complete. `visit` must not change the store. Keys
+   * that exist during the whole search are visited exactly once. Unless `prepareSearch` has
+   * returned true, the search first builds its index, which takes O(n log n).
    */
   search(
     query: SearchQuery,
@@ -373,10 +392,10 @@ export interface Store {
 
   /**
    * Visits the live entries whose keys start with `prefix`, in any order, until `visit` returns
-   * false. The database must keep all its keys in `slot`. `prefix` is given as a client sees it,
-   * without the bytes that mark the database. The first call starts to build the search index in
-   * the background. With that index, the cost is O(keys with the prefix). Until then, and for an
-   * empty prefix, it is O(entries of the slot).
+   * false. Only for a database that is not sharded, whose keys are all in `slot`. `prefix` is given
+   * as a client sees it, without the bytes that mark the database. The first call starts to build
+   * the search index in the background. With that index, the cost is O(keys with the prefix). Until
+   * then, and for an empty prefix, it is O(entries of the slot).
    */
   visitPrefix(slot: number, database: number, prefix: Buffer, nowMs: number, visit: (entry: Entry) => boolean): void
 
@@ -421,7 +440,7 @@ export interface Store {
    */
   readonly missing: Pick<MissingKeys, 'versionOf' | 'watch'>
 
-  /** False if no key of the slot has a lease. O(1). */
+  /** Whether any key of the slot may have a lease. If the result is false, none has. O(1). */
   mayHaveLeases(slot: number): boolean
 
   /**
@@ -462,7 +481,7 @@ export interface Store {
 
   readonly rules: Rules
 
-  /** The highest stamp of all entries. `ZERO_STAMP` without entries. O(1). */
+  /** The highest version stamp of all entries, or `ZERO_STAMP` if the store is empty. O(1). */
   readonly highestStamp: Stamp
 
   /**
@@ -473,7 +492,10 @@ export interface Store {
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 
-  /** Whether a rule for its database, a prefix or a tag covers the entry. */
+  /**
+   * Whether the entry was invalidated: by a flush of its database, by a rule for a prefix of its
+   * key, or by a rule for one of its tags.
+   */
   isInvalidated(entry: Entry): boolean
 
   /** Whether some entries that an invalidation rule has hidden may not have been removed yet. */
@@ -482,9 +504,10 @@ export interface Store {
   readonly tagRules: Readonly<Pick<TagRules, 'last' | 'applied' | 'isFull' | 'latest' | 'after'>>
 
   /**
-   * Adds invalidation rules for tags, and hides the entries that they cover at once. These entries,
-   * and any that arrive later, keep their version, lose their value and count as expired
-   * (`Entry.isTagInvalidated`). A few hundred are converted now, the others by the next sweeps.
+   * Adds invalidation rules for tags. The entries that the rules cover are hidden at once. Each
+   * such entry is then converted: it keeps its version, loses its value, and counts as expired
+   * (`Entry.isTagInvalidated`). A few hundred entries are converted now, and the others by the next
+   * sweeps. Covered entries that arrive later are converted too.
    */
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
 
@@ -504,14 +527,14 @@ export interface Store {
    */
   setMaxMemory(bytes: number): void
 
-  /** The log on disk, which gets all changes from the time it is set. */
+  /** The log on disk. Once this field is set, the store reports every change to that log. */
   log: StoreLog | null
 
   stats(): StoreStats
 
   /**
-   * Returns the recent misses of `get` and `getAt`, and an estimate of the misses with more memory.
-   * O(1).
+   * Returns the recent number of read misses, and estimates of how many there would have been with
+   * more memory. O(1).
    */
   projection(nowMs: number): MissProjection
 }

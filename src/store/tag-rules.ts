@@ -18,7 +18,7 @@ interface KnownRule extends TagRule {
 }
 
 export class TagRules {
-  /** The number of the last rule. 0 before the first. */
+  /** The sequence number of the last rule that was added, or 0 before the first one. */
   last = 0
   /** The rules up to this number have been applied to all stored entries. */
   applied = 0
@@ -35,8 +35,9 @@ export class TagRules {
   }
 
   /**
-   * Whether there are more than twice as many rules as the limit for clients allows. Clients cannot
-   * cause that, even if both sides of a network partition fill their tables and then merge them.
+   * Whether the table has more than twice the number of tag rules that clients may create
+   * (`MAX_TAG_RULES`). Clients cannot cause that, even if both sides of a network partition fill
+   * their tables and then merge them.
    */
   get isOverfull(): boolean {
     return this.#byHash.size > 2 * MAX_TAG_RULES
@@ -58,7 +59,10 @@ export class TagRules {
     return true
   }
 
-  /** The latest rule for any tag of the item, or `null`. */
+  /**
+   * Returns the stamp of the latest invalidation of any of the item's tags, or `null` if there is
+   * no rule for any of them.
+   */
   latest(item: Item): Stamp | null {
     if (this.#byHash.size === 0) return null
     let latest: Stamp | null = null
@@ -75,7 +79,10 @@ export class TagRules {
     return rule !== null && compareStamps(tagStamp(item), rule) <= 0
   }
 
-  /** Returns the first `most` rules whose number is above `number`. O(log n + most). */
+  /**
+   * Returns the rules whose sequence number is above `number`, oldest first, but no more than
+   * `most` of them. O(log n + most).
+   */
   after(number: number, most: number = Number.POSITIVE_INFINITY): readonly KnownRule[] {
     let low = 0
     for (let high = this.#rules.length; low < high; ) {

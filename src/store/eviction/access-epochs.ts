@@ -1,12 +1,13 @@
 /**
- * Access epochs: select the reads that are reported to the other members with a copy of the entry,
- * so that those members do not take the entry for unused.
+ * Access epochs: limit how often the reads of an entry are reported to other members. A member that
+ * stores a copy of the entry needs these reports, because it would otherwise consider the entry
+ * unused.
  *
  * Eviction needs the time of the last read only roughly, compared with the time that new entries
- * take to replace the whole content of the store. So only the first read of an entry in each epoch
- * is reported. An epoch ends when new entries have filled `EPOCH_SHARE` of the memory, or after
- * `MAX_EPOCH_MS`. A primary also ends its epoch if a replica has begun two epochs meanwhile,
- * because the replica's content is replaced faster.
+ * take to replace the whole content of the store. So time is divided into epochs, and only the
+ * first read of an entry in each epoch is reported. An epoch ends when new entries have filled
+ * `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. A primary also ends its epoch if a replica
+ * has begun two epochs meanwhile, because the replica's content is replaced faster.
  */
 import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'
@@ -31,8 +32,9 @@ export class AccessEpochs {
   }
 
   /**
-   * Begins a new epoch if a peer has begun two epochs since the local epoch began. `previousMs` is
-   * the start of the peer's previous epoch.
+   * Begins a new epoch if a peer has begun two epochs since the local epoch began, so that reads
+   * are reported often enough for that peer. (Only the first read of an entry in each epoch is
+   * reported.) `previousMs` is the start of the peer's previous epoch.
    */
   keepUpWith(previousMs: number, nowMs: number): void {
     if (this.#beganMs < Math.min(previousMs, nowMs)) this.#begin(nowMs)

@@ -11,8 +11,9 @@ import type { SlotSet } from '../../model/slot-set.ts'
 import type { SlotTables } from '../indexes/slot-tables.ts'
 
 /**
- * The most random draws that one pass over the slots prepares. A higher number means fewer passes,
- * but a slot that was empty during the last pass goes unsampled for longer.
+ * The sampler picks the slots for many random draws in advance, in one pass over all slots. This is
+ * the most draws per pass. A higher number means fewer passes, but a slot that was empty during the
+ * last pass goes unsampled for longer.
  */
 const MAX_DRAWS = 4096
 const MIN_DRAWS = 16
@@ -63,8 +64,9 @@ export class EntrySampler {
     this.entries = entries
     if (entries === 0) return false
     const draws = Math.min(MAX_DRAWS, Math.max(MIN_DRAWS, entries >>> 1))
-    // `untilNext` is the number of entries until the next pick, multiplied by `draws`. The factor
-    // keeps the number an integer, so no rounding errors accumulate.
+    // Pick slots at even intervals of entries, starting at a random offset. `untilNext` is the
+    // number of entries left before the next pick, multiplied by `draws` so that it stays an
+    // integer and no rounding errors accumulate.
     let untilNext = randomBelow(this.#random, entries)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!slots.has(slot)) continue

@@ -7,7 +7,7 @@
  * a small and busy store. All policies keep the same mark, so the policy can change at any time.
  *
  * - `lhd`: the entry with the lowest hit density is evicted first (`hit-density.ts`).
- * - `lfu`: the same, under the name of Redis.
+ * - `lfu`: the same as `lhd`, under the name that Redis uses.
  * - `lru`: the entry with the oldest access.
  * - `ttl`: the entry that expires first.
  *
@@ -33,14 +33,14 @@ export type EvictionScope = 'all' | 'volatile' | 'none'
 const ACCESS_MS = 8
 /**
  * Recently accessed entries are protected from eviction for a grace period. The cutoff time for
- * this protection advances in this many steps per period, so an entry can be protected for up to
- * one step longer than `GRACE_SHARE` specifies.
+ * this protection does not advance continuously, but in this many steps per period. An entry can
+ * therefore be protected for up to one step too long.
  */
 const GRACE_STEPS = 8
 /**
- * A recently accessed entry (one in its grace period) gets its idle time multiplied by this tiny
- * factor as its eviction rank. It is therefore evicted after all entries that are ranked by hit
- * density.
+ * The eviction rank of a recently accessed entry (one in its grace period) is its idle time
+ * multiplied by this tiny factor. Higher ranks are evicted first, so such an entry is evicted after
+ * all others.
  */
 const GRACE_RANK = 2 ** -80
 
@@ -55,9 +55,9 @@ export class EvictionRanking {
    */
   hasGhosts = false
   /**
-   * The last few times at which another fixed share of the entries had been evicted, oldest first.
-   * An entry that was accessed after the oldest of these times is in its grace period, and is
-   * evicted last.
+   * The history that defines the grace period of recently accessed entries. Each time a fixed share
+   * of the entries has been evicted, the current time is appended and the oldest time is dropped.
+   * An entry that was accessed after the oldest remaining time is evicted last.
    */
   readonly #stepsMs = new Float64Array(GRACE_STEPS + 1).fill(Number.NEGATIVE_INFINITY)
   #victimsInStep = 0
@@ -86,8 +86,9 @@ export class EvictionRanking {
   }
 
   /**
-   * Updates the hit density statistics after an eviction. `samples` has the access marks of the
-   * random candidates, and `victim` the access mark of the candidate that was chosen.
+   * Updates the hit density statistics after an entry was chosen for eviction. `samples` has the
+   * access marks (last-access time and reuse count) of the random candidates, and `victim` is the
+   * access mark of the chosen one.
    */
   onChoice(samples: Uint32Array, victim: number, nowMs: number, entries: number): void {
     if (this.#order !== 'density') return
@@ -99,8 +100,8 @@ export class EvictionRanking {
   }
 
   /**
-   * Records that this member or the primary has evicted an entry. `entries` is the number of
-   * entries in the store.
+   * Records that an entry was evicted, either by this member or by the primary of its slot.
+   * `entries` is the number of entries in the store.
    */
   onEvicted(hash: number, mark: number, nowMs: number, entries: number): void {
     if (this.#order !== 'density') return
@@ -122,7 +123,8 @@ export class EvictionRanking {
 
   #densityRank(mark: number, nowMs: number): number {
     const idle = Math.max(0, age(mark, nowMs))
-    // The idle time is rounded, so the access may be up to `ACCESS_MS` more recent.
+    // Subtract 1 from the idle time, because it is rounded to multiples of `ACCESS_MS` and the
+    // access may really be that much more recent.
     const hasGrace = nowMs - (idle - 1) * ACCESS_MS > (this.#stepsMs[0] as number)
     return hasGrace ? (idle + 1) * GRACE_RANK : this.#density.rank(reusesOf(mark), idle)
   }

@@ -2,23 +2,26 @@
  * Evictor: provides free memory by evicting entries and by compacting the others.
  *
  * A part of the memory, the reserve, stays free, so that entries can be moved and deleted even if
- * nothing may be evicted. If less is free, entries are evicted one at a time. If enough is free but
- * no block is large enough, the compactor joins free blocks (`compactor.ts`).
+ * nothing may be evicted. If less than the reserve is free, entries are evicted one at a time. If
+ * enough memory is free but no single block is large enough, the compactor joins free blocks
+ * (`compactor.ts`).
  *
- * A nearly full store that may evict all entries has a cheaper way. The evictor clears an extent of
- * adjacent blocks, starting with the best victim. Neighbours that are as evictable are removed too,
- * and others are moved. The cost is proportional to the requested size.
+ * If the store is nearly full and may evict any entry, there is a cheaper way to get a large block.
+ * The evictor evicts the most evictable entry, and then empties the adjacent blocks. Neighbouring
+ * entries that are about as evictable are evicted too, and the others are moved. The cost is
+ * proportional to the requested size.
  *
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
- * between which other requests are executed. A collection cannot wait for that in the command that
- * makes it grow, so it announces its growth, and `prepareExpected` runs in the background and in
- * the commands before that one.
+ * between which other requests are executed. A command that enlarges a collection cannot be paused
+ * in this way. So the collection announces its growth early, and `prepareExpected` frees the block
+ * in the background and during the preceding commands.
  *
- * Only entries of `ownSlots` are evicted. The other slots are copies, whose primaries decide.
- * Expired entries, and those that a rule has hidden, are removed first under every policy.
+ * Only entries of `ownSlots` are evicted. For the other slots, this member is a replica, and their
+ * primaries decide what to evict. Expired entries, and those that an invalidation rule has hidden,
+ * are removed first under every policy.
  *
- * Tombstones are evicted last, because a repeated write must find them. If they take more than
- * 5 % of the memory, they are evicted before all live entries. Every policy evicts them, including
+ * Tombstones are evicted last, because a repeated write must find them. If they take more than 5 %
+ * of the memory, they are evicted before all live entries. Every policy evicts them, including
  * `noeviction`. Otherwise a full store would stay full for `tombstoneMs` after all entries were
  * deleted.
  */
@@ -47,24 +50,25 @@ import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
 
 /**
- * The most random entries that are examined to choose one entry to evict. If the policy protects
- * all of them, an entry is chosen by its expiry time instead.
+ * The most random entries that are examined to choose one entry to evict. If the policy allows none
+ * of them to be evicted, an entry is chosen by its expiry time instead.
  */
 const MAX_SAMPLES = 64
 /**
- * The most entries of the expiry wheel that an eviction examines to find an expired one. The
- * sweeper handles the rest.
+ * Before it evicts a live entry, the store looks for an expired one. This is the most candidates
+ * that it examines for that purpose. Any other expired entries are left to the background sweep.
  */
 const MAX_PENDING_LOOKS = 16
 /**
- * If less than the reserve of memory is free, for example after the limit was lowered, each write
- * evicts this much more than it needs for itself. `shrink` and later writes restore the rest of the
- * reserve.
+ * A fixed share of the memory, the reserve, should always be free. If it is not, for example after
+ * the limit was lowered, each write evicts this much more than it needs for itself, so that the
+ * reserve is restored gradually.
  */
 const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
 /**
- * The number of adjacent blocks that one step empties to make space for a large value. Their
- * entries are evicted or moved into the reserve of free memory, which is restored after each step.
+ * To make space for a large value, adjacent blocks are emptied in steps of this many blocks. Their
+ * entries are evicted, or moved to the memory that is normally kept free. After each step, further
+ * evictions free that memory again.
  */
 const CLEARED_TOGETHER = 16
 const MAKE_ROOM_GRANULES = MAKE_ROOM_BYTES / GRANULE_BYTES
@@ -97,14 +101,15 @@ export class Evictor {
   readonly #samplers = new WeakMap<SlotSet, EntrySampler>()
   #reserveGranules = 0
   /**
-   * How much memory must still be free after the current write. It is at most the size of the
-   * reserve, the share of the memory that normally stays free.
+   * How much memory must still be free after the current write. This is at most the share of the
+   * memory that normally stays free (`RESERVE_SHARE`).
    */
   #keptGranules = 0
   /**
-   * While adjacent blocks are being emptied: the entry that was chosen for eviction, and whether
-   * its rarely used live neighbours may be evicted too. The neighbours are spared if the chosen
-   * entry is a tombstone or has expired.
+   * To make space for a large value, one entry is chosen for eviction and the blocks next to it are
+   * emptied. `#victim` is the address of the chosen entry. `#takesCold` says whether rarely used
+   * live neighbours may be evicted too. It is false if the chosen entry is a tombstone or has
+   * expired.
    */
   #victim = 0
   #takesCold = false
@@ -118,8 +123,9 @@ export class Evictor {
   /** The address of the block that is being emptied in advance for the next large value, or 0. */
   #prepared = 0
   /**
-   * The size of the largest block that a growing collection will need soon, or 0, and when `expect`
-   * last announced it.
+   * A growing collection announces the block that it will soon need by calling `expect`. These are
+   * the size of the largest announced block (0 if there is none), and the time of the last
+   * announcement.
    */
   #expectedGranules = 0
   #expectedMs = 0
@@ -162,9 +168,9 @@ export class Evictor {
   }
 
   /**
-   * Sets the current time, and the block that must not be evicted (0: none), for the following
-   * calls. `isCopy` means that the write is replicated from another member. Such a write may use up
-   * half of the reserve of free memory.
+   * Prepares the evictor for a write: sets the current time, and the address of a block that must
+   * not be evicted (0 for none). `isCopy` means that the write is replicated from another member.
+   * Such a write may use up half of the memory that is normally kept free.
    */
   begin(nowMs: number, pinned: number, isCopy: boolean = false): void {
     this.#nowMs = nowMs
@@ -175,17 +181,19 @@ export class Evictor {
   }
 
   /**
-   * Whether other members are the primaries of some slots. A write then evicts only as much as it
-   * needs. This member evicts only from its own slots, so they alone would have to pay for
-   * restoring the whole reserve of free memory.
+   * Whether other members are the primaries of some slots. If so, a write evicts only as much as it
+   * needs for itself, and does not restore the memory that is normally kept free. This member can
+   * evict only from its own slots, so restoring that memory would cost those slots too many
+   * entries.
    */
   get isShared(): boolean {
     return this.ownSlots.size < SLOT_COUNT
   }
 
   /**
-   * Whether this much memory can become free later, when other primaries evict entries of which
-   * this member has copies, or when this member gives up its replicas of some slots.
+   * Whether this much memory can become free later. That can happen in two ways: other primaries
+   * evict entries of which this member has copies, or this member gives up its replicas of some
+   * slots.
    */
   othersMayFree(granules: number): boolean {
     return this.isShared && this.fits(granules) && this.#mayFree(granules)
@@ -220,8 +228,9 @@ export class Evictor {
   }
 
   /**
-   * Brings the arena down to a lowered limit: evicts entries, compacts the others and releases
-   * empty segments. Takes about `steps` steps of O(log n). Returns whether it must be called again.
+   * Shrinks the store after its memory limit was lowered: evicts entries, compacts the remaining
+   * ones and releases empty segments. Takes about `steps` steps of O(log n). Returns whether it
+   * must be called again.
    */
   shrink(nowMs: number, steps: number): boolean {
     const { arena } = this.#indexes
@@ -243,14 +252,14 @@ export class Evictor {
    */
   expect(address: number, moreGranules: number, nowMs: number): void {
     const { arena } = this.#indexes
-    // If the entry has a memory segment of its own, rewriting the entry releases that segment. Only
-    // the growth must then be free, but the request must be large enough to count as one for a
-    // separate segment.
+    // If the entry has a memory segment of its own, rewriting the entry releases that segment, so
+    // only the additional bytes must be freed. Still ask for more than `sharedGranules`, because
+    // only a size above that is treated as a separate segment.
     const granules = arena.isOwn(address)
       ? Math.max(moreGranules, arena.sharedGranules + 1)
       : arena.sizeOf(address) + moreGranules
-    // Add an eighth as a margin, so that a slightly higher estimate does not restart the work of
-    // emptying a block.
+    // Expect an eighth more than announced. Otherwise each slightly higher estimate would restart
+    // the work of emptying a block.
     if (granules > this.#expectedGranules) this.#expectedGranules = granules + (granules >>> 3)
     if (2 * granules > this.#expectedGranules) this.#expectedMs = nowMs
   }
@@ -271,14 +280,18 @@ export class Evictor {
   }
 
   /**
-   * Stops freeing memory in advance, because a large collection is being copied to its larger block
-   * right now. Any other growing collection calls `expect` again with its next command.
+   * Stops freeing memory in advance for a growing collection. Called when a large collection is
+   * being copied to its larger block. Any other growing collection announces its growth again with
+   * its next command.
    */
   endExpectation(): void {
     this.#expectedGranules = 0
   }
 
-  /** Whether a block of this size fits into an empty store, beside the reserve and the indexes. */
+  /**
+   * Whether a block of this size would fit into an empty store, allowing for the indexes and for
+   * the memory that is always kept free.
+   */
   fits(granules: number): boolean {
     const { arena } = this.#indexes
     const forIndexes = granules > arena.sharedGranules ? arena.segmentGranules : 0
@@ -286,9 +299,10 @@ export class Evictor {
   }
 
   /**
-   * Evicts entries until `granules` are free in addition to the reserve. `creditGranules` counts as
-   * already free, for example the block that the write replaces. Returns false if that is
-   * impossible, and has then removed only expired or invalidated entries.
+   * Evicts entries until `granules` are free, in addition to the memory that is always kept free.
+   * `creditGranules` is memory to count as already free, such as the block that the write replaces.
+   * Returns false if not enough can be freed. In that case, only expired or invalidated entries
+   * were removed.
    */
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
@@ -312,8 +326,8 @@ export class Evictor {
   }
 
   /**
-   * Frees memory for an entry that grows only by metadata, such as an expiry. Unlike other writes,
-   * this growth may use up half of the reserve of free memory.
+   * Frees memory for an entry whose value stays the same size but whose metadata grows, for example
+   * by an expiry. Such a write may use up half of the memory that is normally kept free.
    */
   makeRoomInReserve(moreGranules: number): boolean {
     return this.makeRoom(moreGranules, this.#reserveGranules >>> 1)
@@ -355,8 +369,8 @@ export class Evictor {
   }
 
   /**
-   * Prepares a block by compaction, and evicts no more than the size of the value requires. Returns
-   * false if it must be called again.
+   * Frees a block for a large value by compaction, and evicts no more entries than the size of the
+   * value requires. Returns false if it must be called again.
    */
   #prepareByMoving(granules: number, steps: number): boolean {
     this.#release()
@@ -379,8 +393,9 @@ export class Evictor {
   #clearsExtents(granules: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all') return false
-    // Emptying adjacent blocks begins by evicting an entry of a slot whose primary is this member.
-    // If those slots have few entries, even the best choice may be a hot key, so compact instead.
+    // Use compaction if few of the stored entries are in slots of which this member is the primary.
+    // The alternative, emptying adjacent blocks, begins by evicting one of those few entries, which
+    // may well be a hot key.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
     return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * ROOMY_SHARE
   }
@@ -451,8 +466,8 @@ export class Evictor {
   }
 
   /**
-   * Whether removing every evictable entry would free `granules` in addition to the reserve of free
-   * memory.
+   * Whether removing every evictable entry would free `granules`, in addition to the memory that is
+   * always kept free.
    */
   #mayFree(granules: number): boolean {
     if (this.#eviction.scope === 'all') return true
@@ -502,9 +517,9 @@ export class Evictor {
   }
 
   /**
-   * Returns the address from which adjacent blocks are emptied for a large value: that of the next
-   * entry to evict, or the start of that entry's segment if too little of the segment follows the
-   * entry. Returns 0 if there is no such place.
+   * Returns the address at which to start emptying adjacent blocks for a large value, or 0 if there
+   * is none. Usually this is the position of the next entry to evict. If that entry is too near the
+   * end of its memory segment for the value to fit, it is the start of the segment.
    */
   #startOfExtent(granules: number): number {
     const { arena } = this.#indexes
@@ -564,8 +579,8 @@ export class Evictor {
   }
 
   /**
-   * Tells the eviction policy and the size advisor that an entry was evicted or refused for lack of
-   * memory, here or at its primary.
+   * Tells the eviction policy and the size advisor that an entry was evicted, or was refused for
+   * lack of memory. That may have happened on this member or on the primary of the entry's slot.
    */
   remember(entry: Entry, hash: number, mark: number, nowMs: number): void {
     if (!entry.isLive(nowMs)) return
@@ -595,8 +610,9 @@ export class Evictor {
 
   /**
    * Empties adjacent blocks, starting at the entry at `address`, and returns them as one block of
-   * `granules`, or 0 on failure. If the value needs a segment of its own, frees the entry's whole
-   * segment instead and returns 0.
+   * `granules`. Returns 0 on failure. A block of more than `sharedGranules` needs a new memory
+   * segment of its own. In that case, this method frees the entry's whole segment instead, and also
+   * returns 0.
    */
   #clearExtent(address: number, granules: number): number {
     const { arena } = this.#indexes
@@ -645,7 +661,10 @@ export class Evictor {
     return slots.size === SLOT_COUNT || slots.has(this.#indexes.slotOfEntry(address))
   }
 
-  /** Returns the address of the next victim, preferably an expired entry, or 0. */
+  /**
+   * Returns the address of the next entry to evict, preferably an expired one, or 0 if there is
+   * none.
+   */
   #choose(slots: SlotSet = this.ownSlots): number {
     return this.#chooseExpired() || this.#chooseUnexpired(slots)
   }
@@ -682,8 +701,9 @@ export class Evictor {
   }
 
   /**
-   * Returns the most evictable of a few random entries, or 0. If a `volatile-*` policy samples no
-   * entry with an expiry, returns approximately the entry that expires first.
+   * Returns the most evictable of a few random entries, or 0 if there is none. A `volatile-*`
+   * policy may evict only entries with an expiry. If the sample has no such entry, returns one of
+   * the entries that expire soonest.
    */
   #chooseLive(slots: SlotSet): number {
     const { volatile, records } = this.#indexes

@@ -21,8 +21,9 @@ export class GhostTable {
   }
 
   /**
-   * Removes the record of an evicted key that is being stored again. Returns the key's reuse count,
-   * in which being stored again counts as one more reuse. Returns 0 if the key is unknown.
+   * Removes the record of an evicted key that is being stored again, and returns the key's reuse
+   * count. The count includes one extra reuse for the key's return. Returns 0 if the table has no
+   * record of the key.
    */
   take(hash: number): number {
     const place = this.#placeOf(hash)

@@ -3,11 +3,14 @@
  * the idea of LHD (Beckmann, Chen and Cidon, "LHD: Improving Cache Hit Rate by Maximizing Hit
  * Density", NSDI 2018).
  *
- * Entries are grouped into cells by their number of reuses and by their age, with two cells for
- * each doubling. Eviction samples are random, so they show how much memory a cell occupies. Its
- * density is its hits divided by its samples. Without measurements, the order is that of LRU.
+ * Entries are grouped into cells by their number of reuses and by their age (idle time). There are
+ * two age classes for each doubling of the age. The candidates for eviction are sampled at random,
+ * so the number of samples in a cell shows how much memory the cell occupies. The hit density of a
+ * cell is its hits divided by its samples. Until there are measurements, entries are evicted in LRU
+ * order.
  *
- * Unlike in LHD, the size of an entry does not count. That would evict large collections first.
+ * Unlike in LHD, the size of an entry does not count. If it did, large collections would be evicted
+ * first.
  */
 import { AGE_EXPONENT, BURST_SHARE } from '../options.ts'
 
@@ -28,7 +31,10 @@ const MIN_DENSITY = 1e-4
  */
 const AGE_WEIGHTS = Float64Array.from({ length: AGES }, (_, step) => 2 ** ((AGE_EXPONENT * step) / 2))
 
-/** The methods take ages as whole numbers below 2^30, in any fixed resolution. */
+/**
+ * Statistics of hits by the age (idle time) and reuse count of entries. The methods take ages as
+ * whole numbers below 2^30, in any fixed unit of time.
+ */
 export class HitDensity {
   readonly #hits = new Float64Array(CELLS)
   readonly #samples = new Float64Array(CELLS)
@@ -37,10 +43,11 @@ export class HitDensity {
   #victimAge = 0
   #victims = 0
 
-  /** Counts a hit, and returns the new number of reuses. */
+  /** Counts a hit on an entry, and returns the entry's new reuse count. */
   onHit(reuses: number, age: number): number {
-    // Count hits only once eviction has begun. Hit density is hits divided by eviction samples, so
-    // hits from the time without samples would make it too high.
+    // Count hits only once eviction has begun. Hit density is the number of hits divided by the
+    // number of entries sampled for eviction. Before the first eviction nothing is sampled, so hits
+    // from that time would make the density too high.
     if (this.#victimAge > 0) (this.#hits[cellOf(reuses, age)] as number)++
     return reuses < MAX_REUSES && age >= BURST_SHARE * this.#victimAge ? reuses + 1 : reuses
   }
@@ -50,8 +57,9 @@ export class HitDensity {
   }
 
   /**
-   * Counts an eviction, and recomputes the ranks from time to time. The statistics decay by half
-   * for each `entries` evictions.
+   * Counts an eviction, and recomputes the eviction ranks from time to time. `entries` is the
+   * number of entries in the store. Each time that many have been evicted, the weight of older
+   * statistics has halved.
    */
   onVictim(age: number, entries: number): void {
     this.#victimAge += (Math.max(1, age) - this.#victimAge) / 64
@@ -71,9 +79,10 @@ export class HitDensity {
   }
 
   /**
-   * Returns the highest average hit density that an entry of this age class (cell) can reach if it
-   * is kept until some later age. Looking ahead protects keys that are read at long intervals, as
-   * in a loop over many keys.
+   * Returns the best hit density that an entry in this cell (a class of age and reuse count) can
+   * expect. For each later age, the density is averaged from the current age up to that age, and
+   * the highest average wins. Looking ahead like this protects keys that are read at long
+   * intervals, as in a loop over many keys.
    */
   #bestDensityFrom(cell: number): number {
     let best = 0

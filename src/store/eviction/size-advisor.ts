@@ -1,11 +1,15 @@
 /**
  * Size advisor: estimates the miss ratio that the store would have with more memory.
  *
- * A larger store would still have the entries that this one has evicted last. The advisor keeps
- * those whose hash is below a threshold, about `ADVICE_KEYS` for each multiple of the store's
- * memory, as in the spatial sampling of SHARDS (Waldspurger et al., FAST 2015). They pass through
- * one queue for each size. A miss that finds its key in a queue would be a hit with that size, and
- * stands for all misses of the keys that are not sampled.
+ * A larger store would still have the entries that this store has evicted most recently. The
+ * advisor therefore remembers a sample of the evicted keys: those whose hash is below a threshold,
+ * as in the spatial sampling of SHARDS (Waldspurger et al., FAST 2015). The sample has about
+ * `ADVICE_KEYS` keys for each multiple of the store's memory.
+ *
+ * There is one queue for each candidate memory size. An evicted key enters the first queue, and
+ * moves to the next one when newer keys push it out. If a read misses a key that is in a queue, the
+ * read would have been a hit with that queue's memory size. Such misses are scaled up to account
+ * for the keys outside the sample.
  *
  * A hit is only counted. A miss, a new entry and an eviction cost one comparison, unless their key
  * is in the sample.
@@ -35,8 +39,9 @@ interface Queue {
   readonly keys: Map<number, EvictedKey>
   bytes: number
   /**
-   * The estimated number of misses that a store enlarged up to the end of this queue would have
-   * avoided, in addition to those that the earlier queues count.
+   * Each queue of evicted keys stands for a larger memory size. This is the estimated number of
+   * misses that the store would have avoided with this queue's size, but not with the size of the
+   * previous queue.
    */
   avoided: number
 }
@@ -67,8 +72,8 @@ export class SizeAdvisor {
   #turnover = 0
 
   /**
-   * Notes an eviction from a store with this many entries. Returns whether the key is in the
-   * sample, in which case the caller must call `add`.
+   * Notes an eviction. `entries` is the number of entries in the store. Returns whether the evicted
+   * key is in the advisor's sample, in which case the caller must call `add`.
    */
   onEvicted(hash: number, entries: number, nowMs: number): boolean {
     this.#evictedMs = nowMs
@@ -88,7 +93,8 @@ export class SizeAdvisor {
         queue.bytes += key.bytes
       }
       arriving = []
-      // Limit the number of keys too, because very small entries would make the queues long.
+      // Limit the number of keys in a queue as well as their bytes, because very small entries
+      // would otherwise make the queues long.
       const mostKeys = 8 * ADVICE_KEYS * queue.length
       for (const oldest of queue.keys) {
         if (queue.bytes <= sampledBytes * queue.length && queue.keys.size <= mostKeys) break
@@ -120,7 +126,8 @@ export class SizeAdvisor {
   }
 
   /**
-   * Halves the counts if the current period has had enough misses and time. Must be called
+   * Halves the counts of hits and misses, so that older reads count less. Does so only if enough
+   * misses were sampled and `ADVICE_PERIOD_MS` has passed since the last halving. Must be called
    * regularly.
    */
   tick(nowMs: number): void {
@@ -145,9 +152,9 @@ export class SizeAdvisor {
     let { misses } = this
     const projected = this.#queues.map(({ avoided }, i) => {
       misses = Math.max(0, misses - avoided)
-      // Give an estimate only if the store has evicted nothing lately, or has evicted enough to
-      // fill the queues up to this size. Queues that are still filling lack the keys that were
-      // evicted before this process started, so they would underestimate the gain.
+      // Give an estimate for this memory size in two cases only: the store has evicted nothing
+      // lately, or it has evicted enough data to fill the additional memory. In between, the
+      // advisor has seen too few evicted keys, and would underestimate the gain.
       return hasRoom || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
     })
     const forMs = Math.max(0, nowMs - (this.#sinceMs ?? nowMs))

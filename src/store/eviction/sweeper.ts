@@ -1,7 +1,7 @@
 /**
  * Sweeper: removes expired entries and old tombstones, a few at a time. The expiry wheels find the
- * due ones (`expiry-wheel.ts`). Due entries that must stay for now are set aside and reviewed when
- * nothing else is due.
+ * due ones (`expiry-wheel.ts`). An entry that is due but may not be removed yet is set aside, and
+ * is checked again when nothing else is due.
  */
 import type { ExpiryWheel } from '../indexes/expiry-wheel.ts'
 import type { Indexes } from '../indexes/indexes.ts'
@@ -9,8 +9,9 @@ import type { DropReason } from '../store.ts'
 import type { Evictor } from './evictor.ts'
 
 /**
- * Due entries that could not be removed at first are checked again later. If more than one in this
- * many checks removes an entry, the sweep continues without a pause.
+ * The sweeper rechecks expired entries and old tombstones that it was not allowed to remove at
+ * first. If more than one in this many rechecks removes an entry, the sweeper reports that it has
+ * more work.
  */
 const WORTHWHILE = 4
 
@@ -55,8 +56,8 @@ export class Sweeper {
 
   #review(wheel: ExpiryWheel, reason: DropReason, nowMs: number, mayDrop: MayDrop): void {
     /**
-     * The first entry in this review that had to stay. The list of entries is circular, so all have
-     * been reviewed when this entry comes up again.
+     * The address of the first entry that this loop has checked and may not remove. The list of
+     * entries is circular, so all of them have been checked when that address comes up again.
      */
     let first = 0
     for (; this.#stepsLeft > 0; this.#stepsLeft--) {

@@ -1,14 +1,15 @@
 /**
  * Batch lookup: finds the entries of many requests together.
  *
- * A lookup reads the slot, its bucket and the record, and each step depends on the last one. For a
- * single key, the processor waits for memory in each step, which was a third of the time of a SET.
- * Here, each step is done for all keys before the next one, so that the waits overlap. memcached
- * and Redis 8 use prefetch instructions for this. JavaScript has none, but reading a word has the
- * same effect.
+ * A lookup reads three things in turn: the slot, its hash bucket, and the entry's record. Each read
+ * depends on the previous one. For a single key, the processor waits for memory in each step, which
+ * was a third of the time of a SET. Here, each step is done for all keys before the next one, so
+ * that the waits overlap. memcached and Redis 8 use prefetch instructions for this. JavaScript has
+ * none, but reading a word has the same effect.
  *
- * Steps that only read have their own loops. Mixed with branches, a SET took 0.85 µs instead of
- * 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16 requests at a time, 100,000 keys).
+ * The prefetching reads are in loops of their own. When they were in the same loop as the branching
+ * code, a SET took 0.85 µs instead of 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16
+ * requests at a time, 100,000 keys).
  */
 import { MAX_BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
@@ -32,7 +33,10 @@ export class BatchLookup {
     this.#indexes = indexes
   }
 
-  /** Sets slot, hash and address of each request. The address is 0 for a missing key. */
+  /**
+   * Looks up all keys of a batch, and sets the slot, the hash and the entry address of each
+   * request. The address is 0 for a missing key.
+   */
   find(batch: RequestBatch): void {
     this.#hash(batch)
     this.#touchBuckets(batch)
@@ -69,8 +73,8 @@ export class BatchLookup {
   }
 
   /**
-   * Sets the address of each request to the first entry with the same hash, or to 0. The keys are
-   * compared later.
+   * For each request, finds the first stored entry whose key has the same hash, and sets the
+   * request's address to it, or to 0. The keys themselves are compared in a later step.
    */
   #seekPairs({ count, slot, hash, address }: RequestBatch): void {
     const { arena, tables } = this.#indexes
@@ -100,7 +104,8 @@ export class BatchLookup {
       const record = arena.words[found >>> shift] as Uint32Array
       const first = (found & mask) << 1
       sum ^= record[first] as number
-      // The key and value of a small entry are in the two cache lines after its header.
+      // Also prefetch the two CPU cache lines after the header, which hold the key and value of a
+      // small entry.
       const next = first + LINE_WORDS
       if (next < record.length) sum ^= record[next] as number
       if (next + LINE_WORDS < record.length) sum ^= record[next + LINE_WORDS] as number

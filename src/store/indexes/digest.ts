@@ -38,7 +38,7 @@ const VERSION_WORDS = 4
 export class EntryHash {
   high = 0
   low = 0
-  /** The input for the next call of `#mix`. */
+  /** The 32-bit words that the next call of `#mix` will hash. */
   readonly #words = new Int32Array(MAX_WORDS)
   /** The hash state after the last `takeKey`. */
   #keyHigh = 0
@@ -81,7 +81,10 @@ export class EntryHash {
     this.#keyLow = this.low
   }
 
-  /** Completes the hash of the key from the last `takeKey` with this version. */
+  /**
+   * Completes the hash of an entry by adding its version to the key that was last passed to
+   * `takeKey`.
+   */
   takeVersion({ ms, counter, writer }: Version, tombstone: boolean): this {
     if (writer !== this.#writer) this.#takeWriter(writer)
     const words = this.#words
@@ -145,7 +148,8 @@ export class SlotDigests {
   }
 
   /**
-   * Removes an entry from the digest of its slot. The arguments must be exactly those of its `add`.
+   * Removes an entry from the digest of its slot. The arguments must be exactly those that were
+   * passed to `add` for the entry.
    */
   subtract(slot: number, key: Bytes, start: number, end: number, version: Version, tombstone: boolean): void {
     const { high, low } = this.#hash.take(key, start, end, version, tombstone)

@@ -2,16 +2,17 @@
  * Expiry wheel: finds due entries without examining others.
  *
  * It is a hierarchical timing wheel (Varghese and Lauck, 1987). The lowest level has a bucket for
- * each of the next 256 ms, the next level one for each of the next 256 times 256 ms, and so on. An
- * entry is in the bucket of the highest digit, to base 256, in which its time differs from the
- * wheel's. When the wheel's time reaches a bucket, its entries become pending. They are then
- * removed, or scheduled again in a lower level. An entry is therefore touched a few times in its
- * life, and adding and removing it are O(1).
+ * each of the next 256 ms, the next level one for each of the next 256 times 256 ms, and so on. To
+ * place an entry, its due time and the wheel's current time are written in base 256. The highest
+ * digit in which they differ selects the level, and that digit of the due time selects the bucket.
+ * When the wheel's time reaches a bucket, its entries become pending. They are then removed, or
+ * scheduled again in a lower level. An entry is therefore touched a few times in its life, and
+ * adding and removing it are O(1).
  *
  * A bucket is a doubly linked ring of records. The wheel itself takes 6 KiB.
  *
- * Some due entries must stay, because a replica waits for its primary. They are set aside, so that
- * they do not delay others.
+ * Some due entries must stay, because a replica waits for its primary to remove them. These entries
+ * are set aside, so that they do not delay others.
  */
 import type { RecordLayout } from '../memory/record-layout.ts'
 
@@ -51,8 +52,8 @@ export class ExpiryWheel {
   }
 
   /**
-   * Returns an entry that may be due at `nowMs`, or 0. The caller must remove it, set it aside or
-   * reschedule it.
+   * Returns the address of an entry that may be due at `nowMs`, or 0. Before the next call, the
+   * caller must remove the entry, or pass it to `setAside` or `reschedule`.
    */
   pending(nowMs: number): number {
     if (nowMs !== this.#time) this.#advance(nowMs)
@@ -70,9 +71,10 @@ export class ExpiryWheel {
   }
 
   /**
-   * Returns the entry that is due first among those that `accepts` allows, or 0. Entries in the
-   * same bucket count as due at the same time. Only a few entries of each bucket are examined, and
-   * the next call continues after the rejected ones.
+   * Returns the address of the entry that is due first among those for which `accepts` returns
+   * true, or 0. The result is approximate: entries in the same bucket of the wheel count as due at
+   * the same time, and only a few entries of each bucket are examined. The next call continues
+   * after the rejected entries.
    */
   earliest(accepts: (address: number) => boolean): number {
     if (this.size === 0) return 0
@@ -91,8 +93,8 @@ export class ExpiryWheel {
   }
 
   /**
-   * Whether two expiry times are in the same bucket, so that an entry can change from one to the
-   * other without `reschedule`.
+   * Whether two expiry times fall into the same bucket of the wheel. If so, an entry's expiry can
+   * change from one to the other without moving the entry to another bucket.
    */
   keepsRing(fromMs: number, toMs: number): boolean {
     return this.#ringOf(fromMs) === this.#ringOf(toMs)

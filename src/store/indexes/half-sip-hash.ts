@@ -1,7 +1,7 @@
 /**
- * HalfSipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input PRF"), the 32-bit variant
- * of the reference code with one compression round and three final rounds. Without the secret key,
- * clients cannot choose keys with equal hashes.
+ * HalfSipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input PRF"), a keyed hash
+ * function. This is the 32-bit variant, with one compression round and three final rounds. Without
+ * the secret key, clients cannot choose keys with equal hashes.
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'

@@ -1,11 +1,11 @@
 /**
- * Indexes: all structures that find or count entries, kept consistent: the hash table, both sorted
- * indexes, the expiry wheels, digests and counters. Entries and all structures that grow with them
- * are in the arena.
+ * Indexes: keeps all structures that find or count entries consistent with each other. These are
+ * the hash table, both sorted indexes, the expiry wheels, digests and counters. Entries and all
+ * structures that grow with them are in the arena.
  *
  * A new entry may need memory in four structures, and an allocation may evict other entries, which
- * changes the same structures. `reserve` therefore allocates everything first. The following steps
- * allocate nothing and cannot fail.
+ * changes the same structures. `reserve` therefore allocates everything first. The steps that then
+ * insert the entry allocate nothing and cannot fail.
  */
 
 import type { Bytes } from '../../lib/bytes.ts'
@@ -43,7 +43,10 @@ export class Indexes {
   readonly tombstones: ExpiryWheel
   readonly digests: SlotDigests = new SlotDigests()
   readonly rules: InvalidationRules = new InvalidationRules()
-  /** The key prefixes that were invalidated and whose hidden entries may not all be removed yet. */
+  /**
+   * The invalidated key prefixes that still need cleaning up: the store may still hold entries that
+   * the invalidation has hidden.
+   */
   readonly invisible: Buffer[] = []
   readonly tags: TagIndex
   readonly tagRules: TagRules = new TagRules()
@@ -98,8 +101,9 @@ export class Indexes {
   }
 
   /**
-   * Whether an invalidation rule hides the entry. Usually faster than `isInvalidated`, because it
-   * first compares the key with the few prefixes whose hidden entries are not all removed yet.
+   * Whether an invalidation rule hides the entry. This is usually faster than `isInvalidated`,
+   * because it consults the rules only if the key has one of the few invalidated prefixes that are
+   * still being cleaned up.
    */
   isInvisible(address: number): boolean {
     for (const prefix of this.invisible)
@@ -107,7 +111,10 @@ export class Indexes {
     return false
   }
 
-  /** Whether an invalidation rule for its database or a prefix covers the entry. */
+  /**
+   * Whether the entry was invalidated by a flush of its database or by a rule for a prefix of its
+   * key.
+   */
   isInvalidated(address: number): boolean {
     const { records } = this
     const start = records.keyStart(address)
@@ -116,13 +123,16 @@ export class Indexes {
     return this.rules.covers(records.bytesOf(address), start, end, ms, records.counterOf(address))
   }
 
-  /** Memory of an entry including its part of the indexes. O(1). */
+  /** Returns the memory of a stored entry in bytes, including its share of the indexes. O(1). */
   bytesOf(address: number): number {
     const inTable = this.tables.bytesOfPair(this.slotOfEntry(address), this.#hashOfEntry(address))
     return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * GRANULE_BYTES + inTable + SEARCH_INDEX_BYTES)
   }
 
-  /** The memory that an entry takes in a store, with an average part of the indexes. O(1). */
+  /**
+   * Returns the bytes that an entry would take in the store, including an average share of the
+   * indexes. O(1).
+   */
   bytesFor(entry: Entry): number {
     return this.arena.chargeOf(this.records.granulesFor(entry)) * GRANULE_BYTES + INDEX_BYTES
   }
@@ -157,8 +167,9 @@ export class Indexes {
   }
 
   /**
-   * Recomputes the entry counts of a database after a flush. Only entries written after the flush
-   * still count, and they must all be in `slots`. O(slots + entries of `slots`).
+   * Recomputes the entry counts of a database after a flush. Only entries that were written after
+   * the flush are counted. `slots` must include every slot that has such entries. O(slots + entries
+   * of `slots`).
    */
   recountFlushed(database: number, slots: Iterable<number>): void {
     this.live.clearDatabase(database)
@@ -173,7 +184,7 @@ export class Indexes {
     }
   }
 
-  /** Adds an entry to digest, counters, expiry wheels and tag index. */
+  /** Adds an entry to its slot's digest, the counters, the expiry wheels and the tag index. */
   account(address: number, slot: number): void {
     const entry = this.#count(address, slot, 1)
     this.#wheelOf(address)?.add(address)
@@ -182,8 +193,8 @@ export class Indexes {
   }
 
   /**
-   * Removes an entry from digest, counters, expiry wheels and tag index. Must be called before the
-   * entry's record or block changes.
+   * Removes an entry from its slot's digest, the counters, the expiry wheels and the tag index.
+   * Must be called before the entry's record or block changes.
    */
   unaccount(address: number, slot: number): void {
     const entry = this.#count(address, slot, -1)
@@ -230,8 +241,8 @@ export class Indexes {
   }
 
   /**
-   * Points the indexes at the record `to` instead of `from`. Both records must be complete and have
-   * the same key.
+   * Updates the indexes to refer to the record at the address `to` instead of the one at `from`.
+   * Both records must be fully written and have the same key.
    */
   redirect(from: number, to: number): void {
     this.arena.setType(to, BlockType.Entry)

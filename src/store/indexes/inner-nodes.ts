@@ -1,14 +1,14 @@
 /**
  * Inner nodes: the upper level of a sorted index (B+ tree). They find leaves by their first keys.
  *
- * A node has up to 128 leaves. For each leaf, it stores the four bytes that follow the common
- * prefix of all its first keys (prefix truncation and poor man's normalized keys; Graefe and
- * Larson, 2001). A search therefore reads whole keys to find the node, but hardly any to find the
- * leaf.
+ * A node has up to 128 leaves. The first keys of these leaves have a common prefix. For each leaf,
+ * the node caches the four bytes of the first key that follow this prefix (prefix truncation and
+ * poor man's normalized keys; Graefe and Larson, 2001). A search therefore reads whole keys to find
+ * the node, but hardly any to find the leaf.
  *
- * The index of a leaf is valid until a leaf is added or removed. A full node is split. At the end
- * of the order, it stays full and a new node is added. A nearly empty node is merged with its
- * neighbour.
+ * The index of a leaf is valid until a leaf is added or removed. A full node is split. If the new
+ * leaf comes after all others, the full node stays as it is and a new node is added. A nearly empty
+ * node is merged with its neighbour.
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import type { KeyComparator } from './key-comparator.ts'
@@ -87,7 +87,7 @@ export class InnerNodes {
     return (node << NODE_SHIFT) + (this.#sizes[node] as number) - 1
   }
 
-  /** Number of steps from one leaf to a later one. O(nodes). */
+  /** Returns how many leaves the leaf `to` comes after the leaf `from`, in key order. O(nodes). */
   distance(from: number, to: number): number {
     const last = this.#places[to >>> NODE_SHIFT] as number
     let steps = (to & IN_NODE) - (from & IN_NODE)
@@ -201,9 +201,9 @@ export class InnerNodes {
   }
 
   /**
-   * Caches four bytes of a leaf's first key for fast comparisons: those after the prefix that all
-   * first keys of the node share. If that shared prefix has become shorter, recomputes the bytes
-   * for all leaves of the node.
+   * Caches four bytes of a leaf's first key, for fast comparisons. The first keys of all leaves in
+   * a node share a prefix, and the cached bytes are those that follow it. If the shared prefix has
+   * become shorter, the bytes are recomputed for all leaves of the node.
    */
   #setHead(index: number): void {
     const comparator = this.#comparator
@@ -279,8 +279,8 @@ export class InnerNodes {
   }
 
   /**
-   * Inserts a new node, with space taken for one leaf, at the position `place` in the key order of
-   * the nodes. Returns the number of the node.
+   * Inserts a new inner node, and returns its number. `place` is its position among the nodes in
+   * key order. The node starts with one leaf, which the caller must fill in.
    */
   #addNode(place: number): number {
     const node = this.#unused.pop() ?? this.#nodes

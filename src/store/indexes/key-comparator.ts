@@ -29,8 +29,9 @@ export class KeyComparator {
   }
 
   /**
-   * Compares a stored key with the prefix `key`. Returns 0 if the stored key starts with it, and
-   * otherwise their order.
+   * Compares the key of the entry at `address` with the prefix `key`. Returns 0 if the entry's key
+   * starts with the prefix. Otherwise the result is negative if the entry's key sorts before the
+   * prefix, and positive if it sorts after it.
    */
   compareBeginning(address: number, key: Bytes): number {
     return this.begins(address, key) ? 0 : this.compare(address, key, 0, key.length)
@@ -74,8 +75,8 @@ export class KeyComparator {
   }
 
   /**
-   * Returns the four bytes of a key after the first `skipped`, as a number that sorts like these
-   * bytes. Missing bytes count as zero.
+   * Returns four bytes of a key, starting after the first `skipped` bytes, as a number that sorts
+   * like those bytes. Bytes beyond the end of the key count as zero.
    */
   head(key: Bytes, start: number, end: number, skipped: number): number {
     let head = 0
@@ -90,8 +91,8 @@ export class KeyComparator {
   }
 
   /**
-   * Returns four bytes of the key of the entry at `address`, those after the first `skipped`, as a
-   * number that sorts like these bytes.
+   * Returns four bytes of the key of the entry at `address`, starting after the first `skipped`
+   * bytes. The result is a number that sorts like those bytes.
    */
   storedHead(address: number, skipped: number): number {
     const start = this.#records.keyStart(address)

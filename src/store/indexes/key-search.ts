@@ -2,11 +2,12 @@
  * Key search: finds live entries by prefix and suffix, in ascending byte order, in steps of limited
  * length.
  *
- * There are two ways. A scan reads all keys with the prefix in order and skips those without the
- * suffix. A selection reads all keys with the suffix from the reversed index and keeps the smallest
- * ones. The cheaper one is chosen, and a scan while the reversed index is being built. The cost of
- * a page is at most ten times the square root of the number of keys: about 30,000 of ten million,
- * at about 50 ns each. The only state between two calls is the last key.
+ * There are two strategies. A scan reads all keys with the prefix in order and skips those without
+ * the suffix. A selection reads all keys with the suffix from the index of reversed keys and keeps
+ * the smallest ones. The cheaper strategy is chosen. While the index of reversed keys is being
+ * built, only a scan is possible. For one page of results, the number of keys read is at most ten
+ * times the square root of the number of all keys: about 30,000 of ten million, at about 50 ns
+ * each. The only state between two calls is the last key.
  */
 import assert from 'node:assert/strict'
 import { compareBytes, startsWith } from '../../lib/bytes.ts'
@@ -16,13 +17,14 @@ import type { Indexes } from './indexes.ts'
 import type { SortedIndex } from './sorted-index.ts'
 
 /**
- * The most keys with the suffix that a search reads from the reversed index. More would block the
- * event loop for over 2 ms.
+ * A search by suffix uses the index of reversed keys only if at most this many keys have the
+ * suffix. Reading more would block the event loop for over 2 ms.
  */
 const MAX_SELECTED = 32_768
 /**
- * A search of the index of reversed keys finds its matches out of order, and keeps only this many
- * of the smallest ones. That is more than one page of results.
+ * A search by suffix must return keys in ascending order, but the index of reversed keys yields
+ * them in another order. The search therefore reads all matches, and keeps this many of the lowest
+ * keys, which is more than one page of results.
  */
 const KEPT = 128
 /**
@@ -80,8 +82,8 @@ export class KeySearch {
     const { records } = this.#indexes
     let kept: number[] = []
     /**
-     * Once `kept` has been cut down to the smallest matches, this is the address of the largest one
-     * that remains. 0 before that.
+     * When `kept` has too many matches, it is cut down to the lowest keys. `last` is then the
+     * address of the entry with the highest remaining key. It is 0 until the first cut.
      */
     let last = 0
     const sort = (): void => {

@@ -1,7 +1,7 @@
 /**
  * Leaves of a sorted index. A leaf is a block of the arena with up to 254 addresses of entries.
  * Inner nodes store its address, its number of entries, and how many of them are sorted. New
- * entries are added at the end. The leaf is sorted when the order is needed.
+ * entries are appended unsorted, and the leaf is sorted only when their order is needed.
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Arena } from '../memory/arena.ts'
@@ -11,8 +11,8 @@ import type { KeyComparator } from './key-comparator.ts'
 
 export const LEAF_REFERENCES = 254
 /**
- * Says which sorted index a leaf belongs to. An unused leaf instead stores `Spare` plus its
- * position in the list of spare leaves.
+ * Each leaf stores one of these numbers to say which sorted index it belongs to. A spare leaf,
+ * which belongs to neither index yet, stores `Spare` plus its position in the list of spare leaves.
  */
 export const LeafOwner = { Forward: 0, Reversed: 1, Spare: 2 } as const
 /**
@@ -23,7 +23,10 @@ const OWNER = 1
 const FIRST = 2
 export const LEAF_GRANULES = (FIRST + LEAF_REFERENCES) / 2
 const LINE_WORDS = 16
-/** With at most this many unsorted entries, prefetching does not make sorting a leaf faster. */
+/**
+ * Before a leaf is sorted, its entries are prefetched into the CPU cache, unless at most this many
+ * are unsorted. With so few, prefetching does not make the sort faster.
+ */
 const FEW = 4
 
 export class Leaves {
@@ -46,7 +49,10 @@ export class Leaves {
     setOwner(this.#arena, block, this.#comparator.reversed ? LeafOwner.Reversed : LeafOwner.Forward)
   }
 
-  /** Returns the first entry in the block of a leaf, which need not have its lowest key. */
+  /**
+   * Returns the address of the entry at position 0 of a leaf. The leaf may be unsorted, so this
+   * entry need not have the lowest key.
+   */
   firstEntryOf(block: number): number {
     return this.#arena.wordsOf(block)[this.#arena.wordAt(block) + FIRST] as number
   }
@@ -119,8 +125,9 @@ export class Leaves {
   }
 
   /**
-   * Returns the first position below `limit` whose key is not below `key`, or `limit`. That part of
-   * the leaf must be sorted.
+   * Returns the position of the first entry in a leaf whose key is at or above `key`. Only the
+   * first `limit` entries are searched, and they must be sorted. Returns `limit` if there is no
+   * such entry.
    */
   lowerBound(at: number, limit: number, key: Bytes, start: number, end: number): number {
     const words = this.#wordsAt(at)
@@ -136,8 +143,8 @@ export class Leaves {
   }
 
   /**
-   * Returns the entries of an unsorted leaf that `passes` accepts, in key order. Meant for few
-   * matches: O(leaf + matches²).
+   * Returns those entries of an unsorted leaf for which `passes` returns true, in key order. Meant
+   * for few matches: O(leaf + matches²).
    */
   matchingInOrder(at: number, passes: (address: number) => boolean): number[] {
     const words = this.#wordsAt(at)
@@ -166,7 +173,10 @@ export class Leaves {
     return this.#arena.words[(this.#directory.addresses[at] as number) >>> this.#arena.shift] as Uint32Array
   }
 
-  /** The word position of a leaf's first entry address within its segment. */
+  /**
+   * Returns where a leaf's list of entry addresses begins, as an index into the 32-bit words of its
+   * memory segment.
+   */
   #firstWordAt(at: number): number {
     return (((this.#directory.addresses[at] as number) & this.#arena.mask) << 1) + FIRST
   }

@@ -1,10 +1,10 @@
 /**
  * Random keys: returns one random live entry from the permitted slots.
  *
- * Random entries are tried first. If few entries are suitable, that could take forever. After some
- * hundred attempts, a slot is chosen by its number of live entries, then an entry in it, and the
- * search continues from there to the next live entry. Only in this case, entries after expired ones
- * are slightly more likely.
+ * Random entries are tried first. If few entries are suitable, that could take forever, so after
+ * some hundred attempts a linear search takes over. It chooses a slot in proportion to its number
+ * of live entries, starts at a random entry of that slot, and returns the next live entry. This
+ * search slightly favours entries that follow expired ones.
  */
 import { type Random, randomBelow } from '../../lib/random.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -14,11 +14,15 @@ import { EntrySampler } from '../eviction/entry-sampler.ts'
 import type { Indexes } from './indexes.ts'
 
 const MAX_TRIES = 500
-/** Number of entries that one call examines, which takes a few milliseconds. */
+/**
+ * The most entries that one call examines in its search for a live key. Examining that many takes a
+ * few milliseconds.
+ */
 const MAX_LOOKS = 20_000
 /**
- * A search that starts at a random hash would favour entries that follow a large gap between
- * hashes. To even that out, it skips a random number of entries, up to this many.
+ * The search for a random key walks through a slot in hash order. If it simply started at a random
+ * hash, it would favour entries that follow a large gap between hashes. To even that out, it first
+ * skips a random number of entries, at most this many.
  */
 const MAX_SKIPPED = 1_000
 const HASHES = 2 ** 32

@@ -1,13 +1,14 @@
 /**
- * Search indexes: the sorted indexes of keys and of reversed keys. Updating both takes half of the
- * time of storing a new key, so an index exists only while it is used.
+ * Search indexes: the sorted indexes of keys and of reversed keys. Updating both indexes accounts
+ * for half of the time that storing a new key takes, so an index exists only while it is used.
  *
- * The first use begins to build the index in steps. A cursor divides the entries: those that it has
- * passed are in the index, and writes keep that part up to date. After `UNUSED_INDEX_MS` without a
- * use, the index is dropped.
+ * The first search starts to build the index in steps, with a cursor that walks through all
+ * entries. Entries that the cursor has passed are in the index, and writes to them update the
+ * index. After `UNUSED_INDEX_MS` without a use, the index is dropped.
  *
- * The memory of both indexes is always allocated, as spare leaves for the entries that they lack.
- * So the first search changes the memory of the store by at most a few percent.
+ * The memory for both indexes is allocated even while they do not exist: the store keeps enough
+ * spare leaves for all entries that are not indexed. So the first search changes the memory of the
+ * store by at most a few percent.
  */
 import assert from 'node:assert/strict'
 import { type Arena, BlockType } from '../memory/arena.ts'
@@ -40,7 +41,10 @@ interface Part {
   readonly bit: number
   readonly index: SortedIndex
   readonly cursor: TableCursor
-  /** When this member has last used the index, and when any member has, in ms since 1970. */
+  /**
+   * `usedMs` is when this member last used the index. `neededMs` is when any member last used it.
+   * Both are in ms since 1970.
+   */
   usedMs: number
   neededMs: number
 }
@@ -56,7 +60,10 @@ export class SearchIndexes {
   readonly #parts: readonly Part[]
   /** The indexes that are complete or being built. */
   #active: Part[] = []
-  /** Addresses of unused leaves. Each one stores its position in this list. */
+  /**
+   * The addresses of the spare leaves, which are allocated but belong to no index yet. Each spare
+   * leaf stores its position in this list.
+   */
   readonly #spare: number[] = []
 
   constructor(arena: Arena, records: RecordLayout, tables: SlotTables, store: { readonly entries: number }) {
@@ -94,7 +101,10 @@ export class SearchIndexes {
     this.keep(indexes, nowMs)
   }
 
-  /** Builds and keeps the indexes in the bit mask, without counting them as used by this member. */
+  /**
+   * Has the search indexes in the bit mask built and kept, for example because another member uses
+   * them. Unlike `use`, it does not mark them as used by this member.
+   */
   keep(indexes: number, nowMs: number): void {
     for (const part of this.#parts) {
       if ((indexes & part.bit) === 0) continue
@@ -104,8 +114,8 @@ export class SearchIndexes {
   }
 
   /**
-   * Adds about `steps` entries to an index that is being built. Returns false if no index is
-   * incomplete.
+   * Continues to build a search index by inserting about `steps` more entries. Returns false if no
+   * index is being built.
    */
   build(steps: number): boolean {
     const part = this.#parts.find((one) => !one.cursor.isAtEnd && this.#active.includes(one))

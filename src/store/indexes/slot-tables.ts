@@ -2,8 +2,8 @@
  * Slot tables: the hash table, with a separate part for each slot.
  *
  * The entries of a slot are in buckets of at most 1,024: arrays of (hash, address) in the arena,
- * sorted by hash. The hash is keyed and evenly distributed, so its value predicts the position of
- * an entry within a few places (interpolation search; Peterson, 1957). A full bucket grows by an
+ * sorted by hash. The hash is keyed and evenly distributed, so a hash value predicts the position
+ * of an entry within a few places (interpolation search; Peterson, 1957). A full bucket grows by an
  * eighth or, at the maximum size, is split. The directory of a slot selects the bucket by the top
  * bits of the hash (extendible hashing; Fagin et al., 1979). A write therefore moves at most one
  * bucket, even if all entries are in one slot.
@@ -31,8 +31,9 @@ export const PAIRS = 4
 const DEPTH_BITS = 31
 const SLOT_SHIFT = 5
 /**
- * For each bucket depth (the number of leading hash bits that select the bucket), 1 divided by the
- * number of hash values that such a bucket covers.
+ * A table for interpolation search, indexed by bucket depth (the number of leading hash bits that
+ * select a bucket). Each element is 1 divided by the number of hash values that a bucket of that
+ * depth covers.
  */
 const SHARES = Float64Array.from({ length: 32 }, (_, depth) => 2 ** (depth - 32))
 
@@ -75,8 +76,8 @@ export class SlotTables {
     let at: number
     let last: number
     if (bucket !== 0) {
-      // A slot's only bucket covers all hashes and has all its entries, so the bucket's header need
-      // not be read.
+      // The slot has only one bucket. That bucket covers all hashes and has as many entries as the
+      // slot, so its header need not be read.
       words = arena.words[bucket >>> arena.shift] as Uint32Array
       const count = this.slots[2 * slot + 1] as number
       at = ((bucket & arena.mask) << 1) + PAIRS
@@ -98,13 +99,14 @@ export class SlotTables {
   }
 
   /**
-   * Returns the address of the slot's entry at the relative `position` in [0, 1), or 0 if the
-   * bucket there is empty. With a random position, all entries of the slot are about equally
-   * likely.
+   * Returns the address of an entry of the slot, selected by a `position` from 0 (inclusive) to 1
+   * (exclusive) in hash order. Returns 0 if the hash bucket at that position is empty. With a
+   * random position, all entries of the slot are about equally likely.
    */
   entryAt(slot: number, position: number): number {
     const only = this.slots[2 * slot] as number
-    // A slot's only bucket has all its entries, so the bucket's header need not be read.
+    // If the slot has only one bucket, that bucket has as many entries as the slot, so its header
+    // need not be read.
     if (only !== 0 && this.count(slot) > 0) return this.#addressIn(only, Math.floor(position * this.count(slot)))
     const bucket = this.#bucketOf(slot, position * 2 ** 32)
     if (bucket === 0) return 0
@@ -120,8 +122,8 @@ export class SlotTables {
   }
 
   /**
-   * Returns the memory of the bucket for this hash, divided by its number of entries. The bucket
-   * must not be empty.
+   * Returns one entry's share of the hash table in bytes: the memory of the bucket for this hash,
+   * divided by the bucket's number of entries. The bucket must not be empty.
    */
   bytesOfPair(slot: number, hash: number): number {
     const bucket = this.#bucketOf(slot, hash)
@@ -194,8 +196,8 @@ export class SlotTables {
   }
 
   /**
-   * Visits the entries of a slot in ascending order from `hash` on until the visitor returns false.
-   * The visitor must not change the tables.
+   * Visits the entries of a slot in ascending order of their hashes, starting at `hash`, until the
+   * visitor returns false. The visitor must not change the tables.
    */
   visit(slot: number, hash: number, visitor: (hash: number, address: number) => boolean): void {
     let from = hash
@@ -348,8 +350,8 @@ export class SlotTables {
 }
 
 /**
- * The position of the first pair whose hash is not below `hash`, or the position after the last
- * pair.
+ * Searches a hash bucket, which is a sorted array of (hash, address) pairs. Returns the position of
+ * the first pair whose hash is at or above `hash`, or else the position after the last pair.
  */
 function lowerBound(words: Uint32Array, first: number, hash: number): number {
   const count = words[first + COUNT] as number
@@ -359,8 +361,9 @@ function lowerBound(words: Uint32Array, first: number, hash: number): number {
 }
 
 /**
- * Returns the position of the first of `count` pairs from `begin` whose hash is not below `hash`.
- * The search starts at `share`, the expected relative position from 0 to 1.
+ * Searches `count` sorted (hash, address) pairs that start at `words[begin]`. Returns the position
+ * of the first pair whose hash is at or above `hash`. The search starts at `share`, an estimate of
+ * that position as a fraction from 0 to 1.
  */
 export function seek(words: Uint32Array, begin: number, count: number, share: number, hash: number): number {
   const end = begin + 2 * count
@@ -376,8 +379,8 @@ function granulesFor(capacity: number): number {
 }
 
 /**
- * Returns the capacity of a bucket for `count` entries: a quarter more if it is small, an eighth
- * more if it is large.
+ * Returns the capacity to allocate for a hash bucket with `count` entries. A small bucket gets
+ * about a quarter more than it needs, and a large one an eighth more.
  */
 function grown(count: number): number {
   return Math.min(MAX_BUCKET, count + Math.max(2, Math.min(8, count >>> 2), count >>> 3))

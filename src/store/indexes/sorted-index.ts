@@ -3,16 +3,17 @@
  * for searches by prefix and suffix.
  *
  * It is a B+ tree with leaves in the arena (`leaves.ts`) below inner nodes (`inner-nodes.ts`). It
- * stores only the addresses of the entries, so an entry costs four bytes and its part of the unused
- * room.
+ * stores only the addresses of the entries, so an entry costs four bytes and its share of the
+ * unused space in the leaves.
  *
  * Leaves are sorted only when necessary, as in database cracking (Idreos, Kersten and Manegold,
  * 2007). Comparing a new entry with others would read a key from memory at each step, and most
  * leaves are never scanned. A leaf is sorted before a scan, before it is split, and when its first
  * entry is removed. That takes some tens of microseconds.
  *
- * A full leaf is split, and a nearly empty one is merged with its neighbour. At the end of the
- * order, a full leaf stays full, so that ascending keys fill their leaves.
+ * A full leaf is split, and a nearly empty one is merged with its neighbour. If a new key is above
+ * all others, a full last leaf is not split but followed by a new leaf, so that keys inserted in
+ * ascending order fill their leaves completely.
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import { type Arena, BlockType } from '../memory/arena.ts'
@@ -117,7 +118,8 @@ export class SortedIndex {
   replace(from: number, to: number): void {
     const at = this.#leafOf(from)
     this.#leaves.replace(at, from, to)
-    // The key is unchanged, so the inner node needs only the new address.
+    // If the moved entry has the first key of its leaf, the inner node refers to it too. Only the
+    // address needs updating, because the key is unchanged.
     if (this.#directory.firstKeys[at] === from) this.#directory.firstKeys[at] = to
   }
 
@@ -127,11 +129,11 @@ export class SortedIndex {
   }
 
   /**
-   * Scans the keys with `prefix` in order, starting at `from`, and calls `visit` for each entry
-   * that `passes` accepts. Stops when `visit` returns false or after `maxLooks` entries. Returns
-   * the address of the entry at which it stopped, or 0 if the scan is complete. The callbacks must
-   * not change the index. Set `few` if few matches are expected, to avoid sorting leaves. Must not
-   * be called on the index of reversed keys.
+   * Scans the keys with `prefix` in order, starting at `from`, and calls `visit` for each entry for
+   * which `passes` returns true. Stops when `visit` returns false or after `maxLooks` entries.
+   * Returns the address of the entry at which it stopped, or 0 if the scan is complete. The
+   * callbacks must not change the index. Set `few` if few matches are expected, to avoid sorting
+   * leaves. Must not be called on the index of reversed keys.
    */
   scan(
     prefix: Bytes,
@@ -170,8 +172,8 @@ export class SortedIndex {
   }
 
   /**
-   * Visits all entries whose keys start with `key`, or end with it in the reversed index, in no
-   * order, until the visitor returns false.
+   * Visits all entries whose keys start with `key`, until the visitor returns false. In the index
+   * of reversed keys, visits those whose keys end with `key` instead. The order is unspecified.
    */
   visitMatching(key: Bytes, visitor: (address: number) => boolean): void {
     const directory = this.#directory
@@ -193,8 +195,9 @@ export class SortedIndex {
   }
 
   /**
-   * Approximate number of entries that `visitMatching` would visit. Exact if they are in one or two
-   * leaves. O(log n + leaf).
+   * Returns the approximate number of entries whose keys start with `key` (end with it, in the
+   * index of reversed keys). The number is exact if these entries are in one or two leaves. O(log n
+   * + leaf).
    */
   estimate(key: Bytes): number {
     const directory = this.#directory

@@ -7,7 +7,7 @@ import type { SlotTables } from './slot-tables.ts'
 
 export class TableCursor {
   readonly #tables: SlotTables
-  /** The next step begins at this slot and hash. */
+  /** The slot and hash at which the walk through the entries continues. */
   #slot = 0
   #hash = 0
 

@@ -1,9 +1,10 @@
 /**
  * Tag index: finds the entries with a tag without examining many others.
  *
- * It is a hash table with a fixed number of buckets. A bucket is a doubly linked list of records,
- * which have a link of three words for each of their tags: the bucket, and both neighbours. The
- * table is created for the first entry with tags, and takes 0.1 % in addition to the memory limit.
+ * It is a hash table with a fixed number of buckets. A bucket is a doubly linked list of records.
+ * For each of its tags, a record has a link of three words: the bucket, the next record and the
+ * previous record. The table is created when the first entry with tags is stored. Its size is 0.1 %
+ * of the memory limit, and does not count against that limit.
  */
 import assert from 'node:assert/strict'
 import type { Entry } from '../../model/entry.ts'
@@ -11,8 +12,8 @@ import { hashTags, MAX_TAGS } from '../../model/tags.ts'
 import { type RecordLayout, TAG_LINK_WORDS } from '../memory/record-layout.ts'
 
 /**
- * The tag index has one bucket for this many bytes of the store. Higher: an invalidation examines
- * more entries with other tags.
+ * The hash table of tags has one bucket for this many bytes of the store. With a higher value, more
+ * tags share a bucket, so invalidating a tag examines more unrelated entries.
  */
 const BYTES_PER_BUCKET = 4096
 const MIN_BUCKETS = 64
@@ -48,8 +49,8 @@ export class TagIndex {
   }
 
   /**
-   * Starts to iterate over the entries that have the tag with this hash. The iteration also returns
-   * entries whose tags only share the same bucket.
+   * Starts to iterate over the entries that have the tag with this hash. The iteration may also
+   * return entries without that tag, if one of their tags falls into the same hash bucket.
    */
   begin(hash: number): void {
     this.#bucket = this.#bucketOf(hash)

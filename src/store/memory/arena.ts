@@ -10,10 +10,10 @@
  * Entries and indexes are allocated here, so `limitBytes` limits all of them together. Empty
  * segments are released, except for one. If no free block is large enough although there is enough
  * free memory, `clear` creates one: it asks the owners of consecutive blocks to move or free them.
- * `compactor.ts` does so without freeing any.
+ * `compactor.ts` does the same, but only moves blocks.
  *
- * The address of a block is that of its first granule. 0 means none. The owner decides about the
- * content after the first word.
+ * The address of a block is that of its first granule. 0 means none. Everything after a block's
+ * first word belongs to the code that allocated the block.
  */
 import { type CodeOf, codes } from '../../lib/codes.ts'
 import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
@@ -37,8 +37,8 @@ const TYPE_SHIFT = 2
 const TYPE_BITS = 3 << TYPE_SHIFT
 const FLAG_BITS = (1 << SIZE_SHIFT) - 1
 /**
- * The header in the last granule of a shared segment. This sentinel looks like a used block, so
- * merging and clearing stop there.
+ * The block header in the last granule of a segment that holds many blocks. This sentinel looks
+ * like a used block, so code that merges or empties adjacent blocks stops there.
  */
 const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
 
@@ -48,8 +48,8 @@ const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
  */
 export const MIN_GRANULES = 2
 /**
- * Extra granules at the end of a block with its own segment, so that its entry can get an expiry in
- * place.
+ * A very large block gets a memory segment of its own, with this many extra granules at the end.
+ * The entry in the block can then be given an expiry without being moved.
  */
 const OWN_SLACK_GRANULES = 2
 
@@ -57,9 +57,9 @@ export class Arena extends Segments {
   readonly #free = new FreeLists(this)
   #emptySegments = 0
   /**
-   * The block that `lengthen` is currently emptying. `free` does not put this block on a free list,
-   * but only sets `#condemnedFreed`, so that `lengthen` can append the block to the space that it
-   * has cleared.
+   * The used block that `lengthen` is currently emptying in order to add it to a larger cleared
+   * region. When this block is passed to `free`, it is not put on a free list. Only
+   * `#condemnedFreed` is set, which tells `lengthen` that it can take the block.
    */
   #condemned = 0
   #condemnedFreed = false
@@ -104,8 +104,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Returns the memory that a block of this length counts against the limit. A block with a segment
-   * of its own is rounded up to whole pages.
+   * Returns how much of the memory limit a block of this length uses up. That is its length, except
+   * that a very large block gets a segment of its own, which is rounded up to whole pages.
    */
   chargeOf(granules: number): number {
     return granules > this.sharedGranules ? ownGranules(granules) : granules
@@ -145,7 +145,10 @@ export class Arena extends Segments {
     return block
   }
 
-  /** Whether there is a free block of `granules`, or room for a segment with one. */
+  /**
+   * Whether a block of `granules` can be allocated, either from a free block or from a new segment
+   * within the memory limit.
+   */
   hasBlock(granules: number): boolean {
     if (granules > this.sharedGranules) return this.takenGranules + ownGranules(granules) <= this.limitGranules
     return this.#free.find(granules) !== 0 || this.#newSharedGranules(granules) > 0
@@ -224,8 +227,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Frees the last block of a segment and shortens the segment, which copies its remaining blocks
-   * to a new buffer. Returns the number of copied granules.
+   * Frees the last block of a segment and shortens the segment. To shorten it, the remaining blocks
+   * are copied to a new buffer. Returns the number of copied granules.
    */
   truncate(last: number): number {
     const segment = last >>> this.shift
@@ -242,8 +245,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * The first block of the segment with the highest share of free memory, or 0 if no share is above
-   * `minShare`. O(segments).
+   * Finds the segment with the highest share of free memory, and returns the address of its first
+   * block. Returns 0 if no segment has a share above `minShare`. O(segments).
    */
   emptiestSegment(minShare: number): number {
     let first = 0
@@ -283,9 +286,10 @@ export class Arena extends Segments {
   }
 
   /**
-   * Returns the address at which to start clearing adjacent blocks so that this block is included:
-   * that of the free block directly before it if there is one, or else its own. With `fromStart`,
-   * returns the first block of the segment.
+   * Returns the address at which to start emptying a row of adjacent blocks that includes the block
+   * at `address`. If a free block lies directly before that block, the row starts there, and
+   * otherwise at `address`. If `fromStart` is set, the row starts at the first block of the
+   * segment.
    */
   extentStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
@@ -301,8 +305,9 @@ export class Arena extends Segments {
   }
 
   /**
-   * Clears adjacent blocks from `start` on (see `lengthen`), and returns them as one block of
-   * `granules`. If that is impossible, frees what was cleared and returns 0.
+   * Creates a block of `granules` at the address `start` by emptying the adjacent blocks there (see
+   * `lengthen`), and returns its address. If that is impossible, frees the blocks that were emptied
+   * and returns 0.
    */
   clear(start: number, granules: number, evacuate: (address: number, type: BlockType) => boolean): number {
     const cleared = this.lengthen(start, 0, granules, evacuate)
@@ -347,8 +352,8 @@ export class Arena extends Segments {
         if (!gone) break
       }
       length += this.sizeOf(at)
-      // Mark the cleared extent as used, so that no freed block is merged with it and nothing is
-      // moved into it.
+      // Mark the region that was emptied so far as one used block, so that no freed block is merged
+      // with it and nothing is moved into it.
       const words = this.wordsOf(start)
       const first = this.wordAt(start)
       words[first] =
@@ -375,8 +380,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Returns the length of a new shared segment for a block of `wanted` granules, or 0 if too little
-   * memory is left below the limit.
+   * Returns the length that a new segment for ordinary blocks would have. Returns 0 if too little
+   * memory is left below the limit for a segment with a block of `wanted` granules.
    */
   #newSharedGranules(wanted: number): number {
     const granules = Math.min(this.segmentGranules, this.limitGranules - this.takenGranules)
@@ -384,8 +389,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * Adds a shared segment with one free block. Its first granule is unused, and its last one is the
-   * sentinel `END`.
+   * Adds a segment for ordinary blocks, which starts out as one free block. The segment's first
+   * granule is unused, and its last one is the sentinel `END`.
    */
   #addShared(wanted: number): boolean {
     const granules = this.#newSharedGranules(wanted)

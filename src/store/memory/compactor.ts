@@ -9,8 +9,9 @@
  * new segment. If the caller needs only a small block and the gap has already provided one, the gap
  * is simply freed instead.
  *
- * So a block of any size can be provided if that much memory is free, not counting up to
- * `MIN_FREE_SHARE` of each segment. The work can be interrupted after each block.
+ * A block of any size can therefore be provided if that much memory is free in total. Only segments
+ * that are almost full (see `MIN_FREE_SHARE`) do not contribute their free memory. The work can be
+ * interrupted after each block.
  *
  * When the work pauses, a minimal part of the gap stays allocated to mark the position. Without
  * that mark, the work would restart at the beginning of a segment and move the same blocks again.
@@ -19,8 +20,7 @@ import { type Arena, type BlockType, MIN_GRANULES } from './arena.ts'
 import { PAGE_GRANULES } from './segments.ts'
 
 /**
- * A segment with a smaller share of free memory is not worth compacting. Must be below
- * `RESERVE_SHARE`.
+ * A segment is compacted only if more than this share of it is free. Must be below `RESERVE_SHARE`.
  */
 const MIN_FREE_SHARE = 1 / 256
 
@@ -49,12 +49,16 @@ export class Compactor {
    */
   #hasServed = false
   /**
-   * The address of the temporary copy of a block that is being moved from behind the gap of
-   * collected free memory to its front. Valid while `#liftedType` is not null.
+   * To slide a block to the other side of the collected free memory (the gap), the compactor first
+   * copies it to a temporary place. This is the address of that copy. Valid while `#liftedType` is
+   * not null.
    */
   #lifted = 0
   #liftedType: BlockType | null = null
-  /** The work done in the current step: 1, plus 1 for each copied page. */
+  /**
+   * The work done in the current compaction step: 1 for the step itself, plus 1 for each copied
+   * page.
+   */
   #cost = 0
 
   constructor(arena: Arena, move: Move) {
@@ -80,9 +84,10 @@ export class Compactor {
   }
 
   /**
-   * Moves the gap of collected free memory past one block, or ends the pass over a segment. Returns
-   * the work done: 1, plus 1 for each copied page. Returns 0 if no segment is worth compacting.
-   * `isForSmall` says that the caller needs only a small block.
+   * Does one step of compaction: moves the next block out of the way of the collected free memory
+   * (the gap), or finishes the current segment. Returns the work done: 1 for the step, plus 1 for
+   * each copied page. Returns 0 if no segment is worth compacting. Set `isForSmall` if only a small
+   * block is needed.
    */
   step(isForSmall: boolean): number {
     const arena = this.#arena
@@ -118,7 +123,7 @@ export class Compactor {
     return true
   }
 
-  /** Forgets the gap, after the arena was reset. */
+  /** Forgets the free memory that the compactor has collected. Called after the arena was reset. */
   reset(): void {
     this.gapGranules = 0
   }
@@ -154,8 +159,9 @@ export class Compactor {
     let to = arena.allocateFree(granules)
     if (to === 0) {
       if (this.gapGranules === 0) return false
-      // Move through a scratch block, because the old and the new place may overlap, and the
-      // indexes read both during a move.
+      // No free block is large enough, so the block slides to the other side of the collected free
+      // memory. Copy it to a scratch block first, because its old and new places may overlap, and
+      // the indexes read both during a move.
       to = this.#lifted = arena.scratch(granules)
       this.#liftedType = type
     }
@@ -165,7 +171,9 @@ export class Compactor {
     return true
   }
 
-  /** Takes a block from the start of the gap. */
+  /**
+   * Allocates a block from the start of the free memory that the compactor has collected (the gap).
+   */
   #cut(granules: number): number {
     const block = this.#gap
     const taken = this.#arena.split(block, granules)

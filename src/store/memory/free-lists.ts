@@ -85,7 +85,8 @@ export class FreeLists {
         return block
       block = this.#segments.wordsOf(block)[this.#segments.wordAt(block) + NEXT] as number
     }
-    // All blocks of the following lists are large enough.
+    // Take a block from the next non-empty list of longer blocks. Every block in such a list is
+    // large enough.
     let word = (list + 1) >>> 5
     let bits = (this.#bitmap[word] as number) & (-1 << ((list + 1) & 31))
     while (bits === 0) {

@@ -1,14 +1,20 @@
 /**
  * Record layout: reads and writes entries in blocks of the arena.
  *
- * A record consists of 32-bit words. Word 0 is the header of the block, 1 the access mark, 2 the
- * low milliseconds of the version, 3 its high 16 bits and its counter, 4 the length of the value
- * and flags, 5 the length of the key and the writer id. A temporary entry (one that expires, or a
- * tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
- * bytes of key and value follow.
+ * A record begins with six 32-bit words:
  *
- * Tags come last: their number and the length of their list, a link of the tag index for each tag,
- * and the list.
+ * - 0: the header of the block.
+ * - 1: the access mark (last-access time and reuse count).
+ * - 2: the low 32 bits of the version's timestamp.
+ * - 3: the high 16 bits of that timestamp, and the version's counter.
+ * - 4: the length of the value, and flags.
+ * - 5: the length of the key, and the id of the member that wrote the entry.
+ *
+ * A tombstone or an entry with an expiry has four more words: two for the expiry time, and two for
+ * its neighbours in the expiry wheel. The bytes of key and value follow.
+ *
+ * Tags come last. One word has their number and their encoded length. It is followed by one link of
+ * the tag index for each tag, and then by the encoded tags.
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
@@ -32,8 +38,9 @@ const NEXT = 8
 const PREVIOUS = 9
 
 /**
- * The positions of the two words of a record that `prefetch` reads. Even for the shortest entry
- * they are inside the segment, because at least 8 more bytes follow every entry.
+ * The positions of the two 32-bit words of a record that `prefetch` reads to load the record into
+ * the CPU cache. Both are inside the memory segment even for the shortest entry, because at least 8
+ * more bytes follow every entry.
  */
 const HEAD_WORD = 4
 const KEY_WORD = 9
@@ -49,12 +56,15 @@ const TEMPORARY_BIT = 16
 const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
 
-/** The writer id is in the upper half of the word `KEY`, above the length of the key. */
+/**
+ * The id of the member that wrote the entry is in the upper 16 bits of the record's word `KEY`. The
+ * lower 16 bits are the length of the key.
+ */
 const WRITER_SHIFT = 16
 
 export const TAG_LINK_WORDS = 3
 
-/** A mutable stamp that a function fills in. */
+/** A mutable version stamp (timestamp and counter), which a function fills in for its caller. */
 export interface Stamped {
   ms: number
   counter: number
@@ -63,7 +73,7 @@ export interface Stamped {
 export class RecordLayout {
   readonly #arena: Arena
   readonly #writers: WriterIds
-  /** Stores the words that were read ahead, so that the compiler keeps the reads. */
+  /** Stores the prefetched words, so that the compiler does not remove the reads. */
   readonly #fetched = new Int32Array(1)
 
   constructor(arena: Arena, writers: WriterIds) {
@@ -90,9 +100,9 @@ export class RecordLayout {
   }
 
   /**
-   * Writes an entry to a block of sufficient size, except for its access mark and its links in the
-   * expiry wheel. The entry's bytes must not be inside the block, except for a value that is
-   * already at `valueStartFor`.
+   * Writes an entry to a block, which must be large enough. The entry's access mark and its links
+   * in the expiry wheel are not written. The source bytes must lie outside the block. The only
+   * exception is a value that is already at its final position (`valueStartFor`).
    */
   write(address: number, entry: Entry, writer: number): void {
     const arena = this.#arena
@@ -185,8 +195,9 @@ export class RecordLayout {
   }
 
   /**
-   * Whether the value of `entry` is not a copy but points at the value of the record at `address`.
-   * That is the case after a command has changed the stored value in place.
+   * Whether the value of `entry` points directly at the stored value of the record at `address`,
+   * instead of being a copy. That is the case after a command has changed the stored value in
+   * place.
    */
   hasValue(address: number, { value, valueStart }: Entry): boolean {
     return value === this.bytesOf(address) && valueStart === this.keyStart(address) + this.keyLength(address)

@@ -3,9 +3,9 @@
  *
  * An address has 32 bits: the number of a segment and a granule of 8 bytes in it. Words and bytes
  * are at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset
- * `address & mask`. Shared segments have many blocks and the same length, unless the limit left
- * less or their free end was cut off. A segment with a single block is as long as the block, in
- * whole pages.
+ * `address & mask`. A shared segment holds many blocks. All shared segments have the same length,
+ * except for those that were cut short by the memory limit or by compaction. A segment with a
+ * single block is as long as the block, in whole pages.
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -26,7 +26,7 @@ export class Segments {
   readonly bytes: Buffer[] = [NO_BYTES]
   readonly shift: number
   readonly mask: number
-  /** The length of a full-size shared segment. */
+  /** The full length of a shared segment, which is a segment that holds many blocks. */
   readonly segmentGranules: number
   /**
    * The memory limit. If it is lowered below `takenGranules`, no segment is added until enough are
@@ -94,9 +94,9 @@ export class Segments {
   }
 
   /**
-   * Makes `buffer` the memory of a block that has a segment of its own, and copies only the block's
-   * header word. `buffer` must be at least as long as the segment. It may belong to a segment that
-   * was just released.
+   * Replaces the memory of a very large block, which has a segment of its own, by `buffer`. Only
+   * the block's header word is copied to `buffer`. The buffer must be at least as long as the
+   * segment. It may come from a segment that was just released.
    */
   adopt(address: number, buffer: ArrayBufferLike): void {
     const words = this.wordsOf(address)

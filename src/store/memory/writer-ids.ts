@@ -12,15 +12,15 @@ export class WriterIds {
   readonly #uses: number[] = []
   readonly #unused: number[] = []
   /**
-   * The name and number from the last `acquire`, cached because consecutive writes usually have the
-   * same writer.
+   * The member name and its number from the last `acquire`. They are cached because consecutive
+   * writes usually come from the same member.
    */
   #lastName: string | null = null
   #lastNumber = 0
 
   /**
-   * Returns the number of a writer and increments its reference count. Returns -1 if all numbers
-   * are in use.
+   * Returns the number that records store in place of this member name, and increments the number's
+   * reference count. Returns -1 if all numbers are in use.
    */
   acquire(name: string): number {
     if (name === this.#lastName) {
@@ -41,7 +41,10 @@ export class WriterIds {
     return number
   }
 
-  /** Decrements the reference count of a writer, and frees its number at 0. */
+  /**
+   * Decrements the reference count of a number that stands for a member name. When the count
+   * reaches 0, the number becomes free for reuse.
+   */
   release(number: number): void {
     const uses = (this.#uses[number] as number) - 1
     assert(uses >= 0, 'a writer is given back that was not taken')
@@ -52,7 +55,10 @@ export class WriterIds {
     this.#unused.push(number)
   }
 
-  /** Returns the number of a writer, or -1 if it has no entries. */
+  /**
+   * Returns the number that records store in place of this member name, or -1 if no stored entry
+   * was written by that member.
+   */
   idFor(name: string): number {
     return name === this.#lastName ? this.#lastNumber : (this.#numbers.get(name) ?? -1)
   }
