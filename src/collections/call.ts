@@ -3,9 +3,9 @@
  *
  * A command runs at the primary of its key, and again with the same arguments at each replica that
  * has the same version of the collection. So a command must depend only on its arguments and the
- * collection. A command that chooses items at random gets the random numbers as arguments. Such a
- * command, or one that uses the time, sets `effect` to a deterministic command that replicas
- * execute instead.
+ * collection. A command that chooses items at random gets the random numbers as arguments. A
+ * command that uses random numbers or the current time sets `effect` to a deterministic command
+ * that replicas execute instead.
  */
 
 import { ByteWriter } from '../lib/bytes.ts'
@@ -16,8 +16,8 @@ import { Collection } from './collection.ts'
 import { StringReader, writeNull, writeString } from './item-encoding.ts'
 
 /**
- * A command that can return an item several times fails with `MESSAGE_TOO_LARGE` when its results
- * are longer than this.
+ * The size limit for the results of a command that can return the same item many times, such as
+ * HRANDFIELD. Above it, the command fails with `MESSAGE_TOO_LARGE`.
  */
 export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
@@ -27,7 +27,8 @@ export const MAX_RESULT_BYTES = 48 * 1024 * 1024
  */
 const MAX_POPPED_BYTES = 60 * 1024 * 1024
 /**
- * The most bytes that RESP framing adds to a string, compared with its encoding in `Call.results`.
+ * The most bytes by which a string is longer in a RESP reply than in `Call.results`, because of the
+ * RESP framing.
  */
 export const STRING_FRAME_BYTES = 7
 
@@ -60,11 +61,14 @@ export class Call {
   changed = false
   /** The key event to report. A command may replace its default event here. */
   event: EventCode = EventCode.PlainSet
-  /** A deterministic command that replicas execute instead of this one, or `null`. */
+  /**
+   * A deterministic command that replicas execute in place of the current command, or `null` if
+   * they execute the current command itself.
+   */
   effect: Buffer | null = null
   /**
-   * True while a command that the primary has executed is replayed. No client gets the results
-   * then.
+   * True while a command is replayed on a replica or during recovery, after the primary has already
+   * executed it. No client gets the results of a replay.
    */
   protected isRepeated = false
   /** Whether the client's connection has memory for a reply of this size. */

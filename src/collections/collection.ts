@@ -12,10 +12,11 @@
  *     u8 kind with the highest bit set | 3 unused bytes | u32 used | u32 content |
  *     2 x (u32 leaves | u32 items), for `items` and `scores` | free lists
  *
- * This file decides how large the value is. A new collection has no unused bytes. A command
- * announces what it adds, and runs in the memory of the store if that fits. Else it runs in a copy
- * that has room to grow. A command that leaves too much unused ends with a smaller copy. So each
- * byte that is added or removed costs O(1), whatever the size of the collection.
+ * This file decides how large the value is. A new collection has no unused bytes. A command first
+ * announces how much it will add. If that fits into the unused bytes of the value, the command
+ * changes the stored value in place. Otherwise it changes a larger copy. If a command leaves too
+ * many bytes unused, the value is copied to a smaller one. So each byte that is added or removed
+ * costs O(1), whatever the size of the collection.
  *
  * Unused bytes reach replicas and disks too, so they never hold other memory of the process.
  */
@@ -34,17 +35,18 @@ import { Sequence } from './sequence.ts'
  */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 /**
- * The limit for the items and the directory of a collection together. It leaves some bytes unused,
- * because otherwise each change of a full collection would move all of its leaves.
+ * A collection is full when its items and its directory of leaves together reach this size. This is
+ * below the size limit for collections, because without some unused bytes, each change of a full
+ * collection would move all of its leaves.
  */
 const FULL_BYTES = MAX_COLLECTION_BYTES - 512 * 1024
 /** Up to this size, a collection is small: it has no directory, and each change copies it. */
 const SMALL_BYTES = 1024
 /**
- * A collection whose items average at least `itemBytes` has few items for its size, so a linear
- * search stays fast. It therefore keeps the compact small format up to `smallBytes`. A sorted set
- * keeps that format for longer, about as long as in Redis, because the large format adds an index
- * that takes much memory.
+ * The compact small format is searched linearly, which stays fast if a collection has few items. So
+ * if the items are at least `itemBytes` long on average, a collection keeps that format up to a
+ * size of `smallBytes`. A sorted set keeps it up to `smallSortedSetBytes`, about as long as in
+ * Redis, because the large format adds an index that takes much memory.
  */
 const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 1024 } as const
 
@@ -56,9 +58,9 @@ const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 
  */
 const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
 /**
- * In a set, hash or sorted set, a new item can land in any leaf, so every leaf needs spare bytes.
- * The collection gets `itemBytes` of them for each item, but at most `share` of its size. Lower:
- * leaves run full and are moved more often.
+ * The spare bytes of a large set, hash or sorted set. A new item can land in any leaf, so every
+ * leaf needs some. The collection gets `itemBytes` spare bytes for each item, but in total at most
+ * the fraction `share` of its size. Lower: leaves fill up and are moved more often.
  */
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
@@ -115,8 +117,8 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Opens the collection in `value[start, end)` without a copy. A stored value stays valid until
-   * the store changes.
+   * Opens the collection that is encoded in `value[start, end)`, without copying it. If the value
+   * is in the store's memory, the collection may be used only until the store changes.
    */
   open(value: Buffer, start: number, end: number): this {
     this.buffer = value
@@ -157,8 +159,8 @@ export class Collection extends Leaves {
 
   /**
    * Predicts by how many bytes the collection's value will soon have to be enlarged, so that the
-   * store can free memory in advance. It is 0 unless the last command has added items and at least
-   * a third of the spare bytes is used up.
+   * store can free memory in advance. The prediction is 0 unless two conditions hold: the last
+   * command has added items, and at least a third of the value's spare bytes are used up.
    */
   get growthBytes(): number {
     if (!this.isLarge || this.#isCopied || this.content <= this.#formerContent) return 0
@@ -201,9 +203,9 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Makes space for a command's changes, and must be called before the first change. `items` is an
-   * upper bound for the number of leaves that the command splits: one for each item that it adds,
-   * moves or makes longer. `bytes` is the peak growth of the items during the command, and is
+   * Makes space for a command's changes, and must be called before the first change. `items` is the
+   * number of items that the command may add, move or make longer, because each of them can split a
+   * leaf. `bytes` is the most by which the total size of the items grows during the command. It is
    * negative if the command first removes more than it adds. Cursors stay valid unless a small
    * collection becomes large. Further calls in the same command have no effect. Throws
    * `NoRoomError`, in O(1), if the collection may not grow.
@@ -279,9 +281,10 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Returns the size to allocate for a collection: `factor` times what it needs, but at most the
-   * size limit for collections. Without that cap, a collection could be refused because of its
-   * spare bytes, which depend on its history, and an import could fail to rebuild it.
+   * Returns the size to allocate for a collection: `factor` times the size that it needs, but at
+   * most the size limit for collections. The cap keeps a collection from being refused merely
+   * because of its spare bytes. Their number depends on the order of earlier changes, so without
+   * the cap, importing an exported collection could fail.
    */
   #sizeFor(packedBytes: number, factor: number): number {
     return Math.max(packedBytes, Math.min(Math.ceil(factor * this.#neededFor(packedBytes)), MAX_COLLECTION_BYTES))
@@ -337,8 +340,8 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Shortens the value to `bytes`, if it is longer. The value must be a copy, and not the stored
-   * one.
+   * Shortens the value to a length of `bytes`, if it is longer. Call this only while the collection
+   * is in a working copy, and not in the store's memory.
    */
   #truncate(bytes: number): void {
     const excess = this.end - bytes

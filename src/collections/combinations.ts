@@ -63,8 +63,8 @@ function bySize(sources: readonly ElementSource[]): ElementSource[] {
 }
 
 /**
- * Returns the elements of all sources in sorted set order. O(N log N) with the number of all
- * elements.
+ * Returns the union of all sources, sorted by score and then by element. O(N log N), where N is the
+ * total number of elements.
  */
 export function unionOf(sources: readonly ElementSource[], aggregate: Aggregate): ScoredElement[] {
   const scores = new Map<string, number>()
@@ -79,8 +79,8 @@ export function unionOf(sources: readonly ElementSource[], aggregate: Aggregate)
 }
 
 /**
- * Returns up to `limit` elements that all sources have. O(N K + M log M) with the size of the
- * smallest source, the number of sources, and the number of results.
+ * Returns up to `limit` elements that all sources have. O(N K + M log M), where N is the size of
+ * the smallest source, K the number of sources, and M the number of results.
  */
 export function intersectionOf(
   sources: readonly ElementSource[],
@@ -101,7 +101,10 @@ export function intersectionOf(
   return sorted(found)
 }
 
-/** Returns the elements of the first source that no other one has. O(N K + M log M). */
+/**
+ * Returns the elements of the first source that are in none of the other sources. O(N K + M log M),
+ * where N is the size of the first source, K the number of sources, and M the number of results.
+ */
 export function differenceOf([first, ...others]: readonly ElementSource[]): ScoredElement[] {
   const found: ScoredElement[] = []
   first?.visit((buffer, start, end, score) => {

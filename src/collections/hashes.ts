@@ -82,8 +82,9 @@ const stored = new Entry()
 const amount = new Entry()
 
 /**
- * Builds HINCRBY or HINCRBYFLOAT from the function `sum`. `invalid` is the error to return if the
- * field's stored value is not a number of the required type.
+ * Returns the handler of HINCRBY or HINCRBYFLOAT. `sum` is the function that adds the two numbers.
+ * `invalid` is the error to return if the field's stored value is not a number of the required
+ * type.
  */
 function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionCommand['run'] {
   return (call) => {

@@ -17,8 +17,8 @@ const MINUS = 0x2d
 const ZERO = 0x30
 
 /**
- * Reads a little-endian 32-bit integer. `Buffer.readUInt32LE` checks its arguments, which took a
- * tenth of the time of a command on a large collection.
+ * Reads a little-endian 32-bit integer. `Buffer.readUInt32LE` is not used because it checks its
+ * arguments, and these checks took a tenth of the time of a command on a large collection.
  */
 export function uint32At(buffer: Buffer, at: number): number {
   return (
@@ -75,7 +75,7 @@ export function putString(buffer: Buffer, at: number, bytes: Buffer, start: numb
   return to + length
 }
 
-/** Writes a number as a string of 8 bytes. */
+/** Writes a number as a length-prefixed string whose 8 bytes are a little-endian double. */
 export function writeDouble(writer: ByteWriter, value: number): void {
   writer.u8(DOUBLE_BYTES)
   const at = writer.claim(DOUBLE_BYTES)
@@ -134,7 +134,9 @@ export class StringReader {
     return this.#limit - this.end
   }
 
-  /** A view of the remaining strings, encoded. */
+  /**
+   * Returns a view of the strings that have not been read yet, still with their length prefixes.
+   */
   rest(): Buffer {
     return this.buffer.subarray(this.end, this.#limit)
   }

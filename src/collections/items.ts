@@ -11,15 +11,15 @@ import { scanElements } from './score-index.ts'
 import type { Sequence } from './sequence.ts'
 
 /**
- * The parts of an item that a command returns. In sets and sorted sets, the element is the key, and
- * a score is the value.
+ * Flags that select which parts of each item a command returns. For a set or a sorted set, the key
+ * of an item is the element. For a sorted set, the value is the score.
  */
 export const ItemPart = flags('ItemPart', {
   Keys: 1,
   Values: 2,
 })
 
-/** Returns the number of items in `count`. */
+/** Sets `call.count`, the integer result of the command, to the number of items. */
 export function countItems(call: Call): null {
   call.count = call.collection.length
   return null
@@ -33,8 +33,8 @@ export function allItems({ collection, results }: Call): null {
 }
 
 /**
- * Makes space in the collection for the items in the remaining arguments, before they are added to
- * a set or a hash.
+ * Makes space in a set or a hash for the items in the command's remaining arguments. Must be called
+ * before the items are added.
  */
 export function editForItems({ args, collection }: Call): void {
   const { items } = collection
@@ -55,8 +55,9 @@ export function editForItems({ args, collection }: Call): void {
 }
 
 /**
- * Removes the items whose keys are the arguments, and returns their number in `count`. Must not be
- * used for sorted sets, whose score index it would not update.
+ * Removes the items whose keys are given as the command's arguments, and sets `call.count` to the
+ * number of removed items. Must not be used for sorted sets, because it would not update their
+ * score index.
  */
 export function removeItems(call: Call): null {
   const { args, collection } = call
@@ -73,8 +74,9 @@ export function removeItems(call: Call): null {
 }
 
 /**
- * Returns one page of a scan. Arguments: `ItemPart` flags, cursor, number of items, and optionally
- * a pattern for the keys. `count` is the next cursor, or 0 at the end. See `Sequence.scan`.
+ * Returns one page of a scan, as for HSCAN. Arguments: `ItemPart` flags, cursor, number of items,
+ * and optionally a pattern for the keys. Sets `call.count` to the next cursor, or to 0 at the end.
+ * See `Sequence.scan`.
  */
 export function scanItems(call: Call): null {
   const { args, collection, results } = call

@@ -19,11 +19,15 @@ import { putUint32, uint32At } from './item-encoding.ts'
 import type { UndoLog } from './undo-log.ts'
 
 /**
- * A leaf is split when it would exceed this size. An average change moves half a leaf, and a lookup
- * steps through its items.
+ * A leaf (a block of items of a large collection) is split when it would exceed this size. Larger
+ * leaves are slower, because an average change moves half a leaf, and a lookup steps through the
+ * items of a leaf.
  */
 export const LEAF_BYTES = 1024
-/** The size classes of blocks are multiples of this, up to `LEAF_BYTES`. */
+/**
+ * The blocks that hold leaves come in size classes. The sizes are multiples of this number of
+ * bytes, up to `LEAF_BYTES`.
+ */
 const CLASS_BYTES = 64
 
 const FREE_LISTS_AT = 28
@@ -53,8 +57,8 @@ export function restOfClass(bytes: number): number {
 
 export class Leaves {
   /**
-   * Set during speculative execution. The log saves the bytes of a large collection before they
-   * change, so that the changes can be undone.
+   * The undo log, which is set while commands are executed speculatively. It saves the bytes of a
+   * large collection before they change, so that the changes can be undone.
    */
   undoLog: UndoLog | null = null
   /** The value is `buffer[start, end)`. */
@@ -122,8 +126,8 @@ export class Leaves {
   }
 
   /**
-   * Enlarges the block of a leaf so that `bytes` more fit, plus up to `extraBytes` if the value has
-   * that many unused bytes. Other blocks may move.
+   * Enlarges the block of a leaf so that `bytes` more fit. Adds at most `extraBytes` of spare space
+   * as well, as far as the value has unused bytes. Other blocks may move.
    */
   grow(leaf: number, bytes: number, extraBytes: number): void {
     const { buffer, start } = this
@@ -154,9 +158,9 @@ export class Leaves {
 
   /**
    * Moves the blocks of all leaves together, so that the free gap between the blocks and the
-   * directory has at least `gapBytes`. Of the remaining unused bytes, up to half stay with the
-   * blocks as padding to their size classes, and the rest also goes to the gap.
-   * O(size of the value).
+   * directory has at least `gapBytes`. If more bytes than that are unused, at most half of the
+   * surplus is left as padding in the blocks, and the rest is added to the gap. O(size of the
+   * value).
    */
   compact(gapBytes: number): void {
     const { buffer, start, leaves } = this
@@ -195,8 +199,8 @@ export class Leaves {
   }
 
   /**
-   * Compacts the value and moves the block of one leaf to the end, so that this leaf can grow into
-   * the gap.
+   * Compacts the value and moves the block of one leaf behind all other blocks, so that this leaf
+   * can grow into the free space that follows.
    */
   #makeLast(entry: number, gapBytes: number): void {
     const { buffer, start } = this

@@ -57,9 +57,9 @@ function push(isLeft: boolean): CollectionCommand['run'] {
     const { args, collection } = call
     const { items } = collection
     const bytes = args.remainingBytes
-    // The first argument is an upper bound for the leaves that the push adds: at most one for each
-    // element, and about two for each `LEAF_BYTES`, because two consecutive new leaves always hold
-    // more than that together.
+    // The first argument of `edit` is an upper bound for the number of leaves that the push adds.
+    // There is at most one new leaf per element. There are also at most about two per `LEAF_BYTES`
+    // of elements, because two consecutive new leaves together always hold more than `LEAF_BYTES`.
     collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes)
     if (isLeft) items.first()
     else items.end()

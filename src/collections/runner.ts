@@ -41,9 +41,9 @@ export function writesCollection(code: number): boolean {
 export class CommandRunner extends Call {
   /**
    * Executes the command in `command[start, end)` on the live entry `found`, or on an empty
-   * collection for `null`. Returns an error code, in which case nothing was changed, or `null`. The
-   * results and the changed value are valid until the next call. The value of `found` may be
-   * changed in place.
+   * collection if `found` is `null`. Returns `null` on success. Otherwise returns an error code,
+   * and nothing was changed. The results and the changed value are valid until the next call. The
+   * value of `found` may be changed in place.
    */
   run(command: Buffer, start: number, end: number, found: Entry | null): ErrorCode | null {
     const row = COMMANDS[command[start] as number]

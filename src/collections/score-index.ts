@@ -1,6 +1,7 @@
 /**
- * Score index: finds the score of an element of a large sorted set. `Collection.scores` is a hashed
- * sequence with a key and the score for each element.
+ * Score index: finds the score of an element of a large sorted set. The index, `Collection.scores`,
+ * has one item for each element: a key and the element's score. The items are placed by the hash of
+ * their key.
  *
  * A short element is its own key. The key of a long one is abbreviated to its first bytes and its
  * hash, so that the element is stored only once. Two elements can have the same abbreviation. A
@@ -11,17 +12,20 @@ import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString 
 import { hashOf, type Sequence } from './sequence.ts'
 
 /**
- * In the index, elements of this length or more are abbreviated to this length. Higher: faster
- * lookups, more memory.
+ * In the score index, an element of this length or more is replaced by an abbreviation of this
+ * length: its first bytes and its hash. Higher: faster lookups, more memory.
  */
 const KEY_BYTES = 24
 const PREFIX_BYTES = KEY_BYTES - 4
-/** The longest item of the index: a key and a double, with their lengths. */
+/**
+ * The maximum size of an item of the score index: a key and an 8-byte score, each with its length
+ * prefix.
+ */
 const MAX_ITEM_BYTES = KEY_BYTES + 10
 /**
- * To find the long elements of one page, a scan may have to read many other elements. It then
- * enlarges the page to at least one element for each this many reads, so that a whole scan stays
- * O(n). See `scanElements`.
+ * The score index has long elements only in abbreviated form, so ZSCAN may have to read many other
+ * elements to find them. In that case, it enlarges the page of results until there is at least one
+ * result per this many reads. A whole scan then stays O(n). See `scanElements`.
  */
 const READS_PER_SCANNED = 32
 
@@ -71,8 +75,8 @@ export function findElement(set: SortedSet, element: Buffer, start: number, end:
 }
 
 /**
- * Moves the cursor of `set.items`, which is ordered by score, to the element that `findElement` has
- * just found.
+ * Moves the cursor of `set.items` (the elements in order of score) to an element. Call this right
+ * after `findElement` has found that element.
  */
 export function seekFound(set: SortedSet, element: Buffer, start: number, end: number): void {
   if (!set.isLarge || end - start < KEY_BYTES)
@@ -96,7 +100,7 @@ export function indexElements(set: SortedSet, items: Buffer): void {
   }
 }
 
-/** Removes the element at the cursor of `items` from the index. */
+/** Removes an element from the score index. The element is the one at the cursor of `items`. */
 export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
   const { keyStart, keyEnd } = items
   if (keyEnd - keyStart < KEY_BYTES) scores.find(buffer, keyStart, keyEnd)
@@ -119,8 +123,9 @@ export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
 export function scanElements(set: SortedSet, from: number, count: number, visit: (at: Sequence) => void): number {
   const { buffer, items, scores } = set
   /**
-   * For each group of long elements with the same score and prefix, the position of one of its keys
-   * in the index.
+   * Long elements with the same score and the same first bytes form a group, and are searched for
+   * together. For each group, this map has the position of one of its abbreviated keys in the
+   * index.
    */
   const groups = new Map<string, number>()
   let next = from

@@ -6,8 +6,9 @@
  * number of items of each leaf (`leaves.ts`). So a position is found in O(leaves), and a change
  * moves the bytes of one leaf. Each added item splits at most one leaf.
  *
- * In a hashed sequence, the directory also has the lowest hash of each leaf. A key is found by a
- * search for its leaf, whose items have no order.
+ * In a hashed sequence, each leaf holds the keys of one range of hashes, and the directory also has
+ * the lowest hash of each leaf. To find a key, the directory is searched for its leaf, and then
+ * that leaf is searched linearly.
  *
  * The cursor is at an item (`keyStart` to `valueEnd` are its parts) or at the end. Positions refer
  * to `Collection.buffer`. An added item invalidates the cursor of the collection's other sequence.
@@ -22,8 +23,8 @@ import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves
  */
 const MERGED_BYTES = 768
 /**
- * The number of interpolation steps in the search for a hash's leaf, before it falls back to a
- * binary search.
+ * To find the leaf for a hash, this many steps of interpolation search are tried. After that, a
+ * binary search takes over.
  */
 const ESTIMATED_STEPS = 8
 
@@ -41,8 +42,9 @@ const movedItems = ByteWriter.scratch()
 export class Sequence {
   readonly #collection: Memory
   /**
-   * A collection has two sequences, which share one directory of leaves. This is the other sequence
-   * if its leaves come first in that directory, and otherwise `null`.
+   * A collection has two sequences, the items and the score index, which share one directory of
+   * leaves. If the leaves of the other sequence come first in that directory, this field is that
+   * sequence. Otherwise it is `null`.
    */
   readonly #earlier: Sequence | null
   /** Number of leaves and of items, if the collection is large. */
@@ -206,8 +208,8 @@ export class Sequence {
   }
 
   /**
-   * Moves to the item with this key. Only for hashed sequences and small collections. O(items of a
-   * leaf).
+   * Moves the cursor to the item with this key, and returns whether there is one. Works only if the
+   * items are placed by hash, or if the collection is small. O(items of a leaf).
    */
   find(key: Buffer, start: number, end: number): boolean {
     this.#enter(this.#collection.isLarge ? this.#leafFor(hashOf(key, start, end)) : 0)
@@ -284,7 +286,7 @@ export class Sequence {
     this.#put(source, start, end - start)
   }
 
-  /** Adds an item, encoded as strings, to a hashed sequence. */
+  /** Adds an encoded item to a sequence whose items are placed by the hash of their key. */
   add(source: Buffer, start: number, end: number): void {
     const length = end - start
     const hash = this.#collection.isLarge ? hashOf(source, contentStart(source, start), stringEnd(source, start)) : 0
@@ -410,9 +412,9 @@ export class Sequence {
       const entry = this.#entryAt(leaf)
       this.#leafStart = collection.start + uint32At(collection.buffer, entry + AT)
       this.#leafEnd = this.#leafStart + uint32At(collection.buffer, entry + LENGTH)
-      // During speculative execution, save the leaf in the undo log as soon as the cursor enters
-      // it. No other leaf needs saving, because items change only in the cursor's leaf and in new
-      // blocks.
+      // If commands are being executed speculatively, save each leaf in the undo log when the
+      // cursor enters it. No other leaf needs saving, because items change only in the cursor's
+      // leaf and in newly allocated blocks.
       collection.undoLog?.save(collection.buffer, this.#leafStart, this.#leafStart + this.#ofLeaf(leaf, CAPACITY))
       collection.undoLog?.save(collection.buffer, entry, entry + ENTRY_BYTES)
     } else {
@@ -456,8 +458,8 @@ export class Sequence {
   }
 
   /**
-   * Removes whole leaves from the cursor's leaf on, as long as they have fewer than `limit` items
-   * together. Returns the number of removed items.
+   * Removes whole leaves, starting with the cursor's leaf. Stops before the total number of removed
+   * items would reach `limit`. Returns the number of removed items.
    */
   #cutLeaves(limit: number): number {
     let items = 0
@@ -525,9 +527,10 @@ export class Sequence {
   }
 
   /**
-   * Enlarges the block of the cursor's leaf for an item of `length` bytes. An empty leaf gets space
-   * for as many such items as a leaf can hold, because items are often added in order. Any other
-   * leaf grows to the next size class, or by an eighth if it is larger than the largest class.
+   * Enlarges the block of the cursor's leaf for an item of `length` bytes, with some space to
+   * spare. An empty leaf gets space for as many items of that length as a leaf can hold, because
+   * items are often added in order. A leaf that is longer than `LEAF_BYTES` gets an extra eighth.
+   * Any other leaf is rounded up to the next size class of blocks.
    */
   #grow(length: number): void {
     const bytes = this.#leafEnd - this.#leafStart
@@ -560,10 +563,11 @@ export class Sequence {
   }
 
   /**
-   * Splits the cursor's leaf halfway between its lowest and highest hash, and moves the cursor to
-   * the end of the part in which a new item with `hash` belongs. The new item's hash is included in
-   * that range, so that even a leaf with a single long item can be split. Does not split if all
-   * hashes are equal.
+   * Splits the cursor's leaf by hash, to make space for a new item with the hash `hash`. The
+   * dividing line is halfway between the lowest and the highest hash. The new item's hash counts as
+   * one of them, so that even a leaf with a single long item can be split. Afterwards, the cursor
+   * is at the end of the leaf in which the new item belongs. Does not split if all hashes are
+   * equal.
    */
   #splitByHash(hash: number): void {
     const { buffer } = this.#collection
@@ -654,7 +658,8 @@ export class Sequence {
     const collection = this.#collection
     collection.remove(this.#firstLeaf + from, this.#firstLeaf + to)
     this.leaves -= to - from
-    // The new first leaf must cover all hashes from 0 on.
+    // If the first leaf was removed, set the lowest hash of the new first leaf to 0, so that every
+    // hash still belongs to a leaf.
     if (from === 0) putUint32(collection.buffer, this.#entryAt(0) + HASH, 0)
   }
 

@@ -14,7 +14,10 @@ export const SetCommand = codes('SetCommand', {
   Add: 30,
   /** Removes elements. `count` is the number of removed ones. */
   Remove: 31,
-  /** Returns, for each argument, an empty string if the set has it, and otherwise null. */
+  /**
+   * Tests whether elements are in the set. For each argument, returns an empty string if it is in
+   * the set, and null if it is not.
+   */
   Has: 32,
   /** Returns the number of elements in `count`. */
   Length: 33,

@@ -2,9 +2,9 @@
  * Commands on sorted sets. Items are elements with their scores, as doubles. They are in order of
  * score, and for equal scores in byte order of the elements.
  *
- * `collection.items` has this order. `collection.scores` finds the score of an element, also in a
- * small sorted set, where both are the same leaf. In a large one, it is an index
- * (`score-index.ts`), so a change must update both.
+ * `collection.items` has this order. `collection.scores` finds the score of an element. In a small
+ * sorted set, both are cursors over the same bytes. In a large one, `collection.scores` is a
+ * separate index (`score-index.ts`), so a change must update both.
  */
 
 import { compareBytes } from '../lib/bytes.ts'
@@ -42,7 +42,7 @@ export const SortedSetCommand = codes('SortedSetCommand', {
   Count: 85,
   /** Removes the elements in a range. `count` is their number. */
   RemoveRange: 86,
-  /** Removes a range and returns its elements. */
+  /** Removes the elements in a range and returns them (ZPOPMIN, ZPOPMAX). */
   Pop: 87,
   /**
    * Returns one page of elements and scores (ZSCAN). The arguments are described at `scanItems`.
@@ -70,8 +70,8 @@ export const AddOption = flags('AddOption', {
 })
 
 /**
- * How the limits of a range are given. This code is combined with the `RangeOption` flags in one
- * argument.
+ * Whether the limits of a sorted set range are ranks, scores or elements (lexicographic order).
+ * This code is combined with the `RangeOption` flags in one argument.
  */
 export const RangeBy = codes('RangeBy', {
   Rank: 0,
@@ -136,9 +136,9 @@ function addElements(call: Call): ErrorCode | null {
 }
 
 /**
- * Makes space in the sorted set for the elements in the arguments from the byte position `first`
- * on. Returns false if the collection's cursors may have moved, in which case the caller must look
- * its element up again.
+ * Makes space in the sorted set for the elements that a command will add. These are the command's
+ * arguments from the byte position `first` on. Returns false if the collection's cursors may have
+ * moved, in which case the caller must look its element up again.
  */
 function editFrom({ args, collection }: Call, first: number, options: number): boolean {
   const { buffer, end: present } = args
@@ -157,9 +157,9 @@ function editFrom({ args, collection }: Call, first: number, options: number): b
     bytes -= args.end - at
   }
   args.end = present
-  // Tell `edit` how many leaves may be split. In a large sorted set, even a changed score can split
-  // one, so pass the number of all given elements. If the set stays small, pass only the number of
-  // new elements.
+  // The first argument of `edit` is the number of leaves that the command may split. In a large
+  // sorted set, even a changed score can split a leaf, so pass the number of all given elements. If
+  // the set stays in the small format, pass only the number of new elements.
   collection.edit(!collection.isLarge && collection.hasRoom(added, bytes) ? added : count, bytes)
   return hasRoom
 }
@@ -275,8 +275,9 @@ function indexOfScore({ args, collection }: Call, orEqual: boolean): number {
 }
 
 /**
- * Reads a limit as in ZRANGEBYLEX from the arguments, and returns the index at which the range
- * starts, or with `isMax` the index at which it ends.
+ * Reads one limit of a lexicographic range, such as `[a`, from the arguments. For a minimum,
+ * returns the index of the first item in the range. For a maximum (`isMax`), returns the index
+ * after the last item in the range.
  */
 function indexOfElement({ args, collection }: Call, isMax: boolean): number {
   const { buffer, items } = collection

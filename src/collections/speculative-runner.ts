@@ -34,9 +34,10 @@ export class SpeculativeRunner extends CommandRunner {
   readonly #current = new Entry()
 
   /**
-   * Executes the `earlier` commands and then `commands`, undoes all of them, and returns the
+   * Executes commands speculatively on the collection in `found`, and then undoes them. The
+   * `earlier` commands run first, only to produce the state that `commands` start from. Returns the
    * outcomes of `commands`. Stops after a command that empties the collection, or when the results
-   * reach `maxResultBytes` in total. `isFull` says that the store is full: a command that makes the
+   * reach `maxResultBytes` in total. Set `isFull` if the store is full: a command that makes the
    * value larger then fails with `OUT_OF_MEMORY`.
    */
   runAll(

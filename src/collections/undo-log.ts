@@ -1,4 +1,7 @@
-/** Undo log: the pages of a value as they were before their first change. */
+/**
+ * Undo log: saves each page of a collection's value before the page is first changed, so that
+ * speculatively executed commands can be undone.
+ */
 
 /**
  * The undo log saves a value in pages of this size. Higher: more bytes are copied for a small

@@ -1,7 +1,7 @@
 /**
  * Deliveries: the changes that one command makes to the pending entries of a consumer group. They
- * are collected first and applied together, because the command must not change anything unless
- * both the changes and its reply fit.
+ * are collected first and applied together, because the command must change nothing if there is no
+ * memory for its changes, or if its reply would be too long.
  */
 import type { ErrorCode } from '../../model/errors.ts'
 import { EventCode } from '../../model/key-event.ts'
@@ -29,12 +29,13 @@ export class Deliveries {
   readonly #changes = new Map<string, Change>()
   #frameBytes = 0
   /**
-   * The consumer that issues the command. `found` is its existing record, or null if the command
-   * will create the consumer.
+   * The consumer on whose behalf the command reads or claims entries. `found` is the consumer's
+   * existing record, or null if the command will create the consumer.
    */
   #reader: { readonly name: Buffer; readonly found: Consumer | null; readonly nowMs: number } | null = null
   /**
-   * Set if the consumer has read a new entry or claimed one. `apply` then updates its active time.
+   * Set if the consumer has read a new entry or claimed one. `apply` then updates the time at which
+   * the consumer was last active.
    */
   isActive = false
 

@@ -3,7 +3,8 @@
  * and its fields and their values as strings. An ID has 16 bytes: milliseconds and a sequence
  * number, both big-endian, so the order of the bytes is that of the entries.
  *
- * A trim is three arguments: a `TrimBy`, its threshold, and the most entries to remove.
+ * A command that trims the stream has three arguments for that: a `TrimBy`, a maximum length or a
+ * minimum ID, and the most entries to remove.
  */
 import { MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'
@@ -19,8 +20,8 @@ import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './st
 export const StreamCommand = codes('StreamCommand', {
   /**
    * Adds an entry and returns its ID. Arguments: the ID, three arguments for trimming (see `Trim`),
-   * and the fields with their values. If the ID has only milliseconds, the sequence number is
-   * generated. If it is empty, the current time is used.
+   * and the fields with their values. If the given ID has only milliseconds, the sequence number is
+   * generated. If the ID is empty, it is generated from the current time.
    */
   Add: 110,
   /**
@@ -29,8 +30,8 @@ export const StreamCommand = codes('StreamCommand', {
    */
   Extend: 111,
   /**
-   * Removes the oldest entries. Arguments: a `TrimBy`, its threshold, and the most entries to
-   * remove. `count` is the number of removed entries.
+   * Removes the oldest entries. Arguments: a `TrimBy`, the maximum length or minimum ID, and the
+   * most entries to remove. `count` is the number of removed entries.
    */
   Trim: 112,
   /** Removes the entries with the given IDs. `count` is the number of removed entries. */
@@ -47,8 +48,8 @@ export const StreamCommand = codes('StreamCommand', {
   /** Returns the highest ID that the stream has ever had. */
   LastId: 117,
   /**
-   * Implements XSETID. Arguments: the last ID, the highest deleted ID (0-0 keeps it), and the
-   * number of entries ever added (-1 keeps it).
+   * Implements XSETID. Arguments: the stream's new last ID, its highest deleted ID (0-0 for no
+   * change), and the number of entries ever added (-1 for no change).
    */
   SetId: 118,
   /**
@@ -59,7 +60,10 @@ export const StreamCommand = codes('StreamCommand', {
 })
 export type StreamCommand = CodeOf<typeof StreamCommand>
 
-/** Whether a trim keeps a number of entries (MAXLEN), or the entries from an ID on (MINID). */
+/**
+ * How a stream is trimmed: to a maximum number of entries (MAXLEN), or by removing the entries
+ * below an ID (MINID).
+ */
 export const TrimBy = codes('TrimBy', { Length: 0, Id: 1 })
 
 /**
@@ -115,8 +119,9 @@ export function addNumbers({ results }: Call, ...numbers: readonly number[]): vo
 }
 
 /**
- * Returns the ID for a new entry, which must be above `last`. `given` is a whole ID, only its
- * milliseconds, or empty for the current time.
+ * Returns the ID for a new stream entry, which must be above the ID `last`. `given` is the ID that
+ * the client has asked for. It is either a whole ID, or only the milliseconds, or empty if the ID
+ * is to be generated from the current time.
  */
 function idAfter(last: Buffer, given: Buffer, nowMs: number): Buffer | ErrorCode {
   const lastMs = last.readBigUInt64BE(0)
@@ -142,8 +147,8 @@ function add(call: Call): ErrorCode | null {
   if (given.length === 0) call.effect = Buffer.concat([Buffer.of(StreamCommand.Add), call.results.view(), args.rest()])
   const trim = readTrim(args)
   const fields = args.rest()
-  // Trim before adding, so that only the trimmed stream has to fit. The trim may remove the new
-  // entry too.
+  // Work out the trim (MAXLEN or MINID) before adding the entry, so that only the trimmed stream
+  // has to fit into memory. The trim may remove the new entry too.
   const trimmed = trimmedCount(trim, id)
   const removed = Math.min(trimmed, stream.length)
   const isKept = trimmed === removed

@@ -55,8 +55,8 @@ export const GroupCommand = codes('GroupCommand', {
   Acknowledge: 137,
   /**
    * Implements XCLAIM, and returns the claimed entries. Arguments: time, group, consumer, minimum
-   * idle time, `ClaimOption` flags, delivery time, delivery count or -1, a lower bound for the
-   * group's last ID, and the IDs.
+   * idle time, `ClaimOption` flags, delivery time, delivery count or -1, the ID of the option
+   * LASTID, and the IDs to claim.
    */
   Claim: 138,
   /**
@@ -94,11 +94,11 @@ export const GroupCommand = codes('GroupCommand', {
 export type GroupCommand = CodeOf<typeof GroupCommand>
 
 export const ClaimOption = flags('ClaimOption', {
-  /** Entries that are not pending are claimed too. */
+  /** The option FORCE: entries are claimed even if they are not pending. */
   Force: 1,
   /**
-   * The results have null in place of the fields, and the claim does not increase the delivery
-   * count.
+   * The option JUSTID: the results have null in place of each entry's fields, and the claim does
+   * not increase the delivery count.
    */
   JustId: 2,
   /** The argument for the delivery time is an idle time in ms, and not a time since 1970. */
@@ -106,8 +106,8 @@ export const ClaimOption = flags('ClaimOption', {
 })
 
 /**
- * XAUTOCLAIM examines at most this many times as many pending entries as it is asked to claim, as
- * in Redis.
+ * XAUTOCLAIM examines at most this many pending entries for each entry that it is asked to claim,
+ * as in Redis.
  */
 const ATTEMPTS_PER_CLAIM = 10
 /**
@@ -117,9 +117,9 @@ const ATTEMPTS_PER_CLAIM = 10
  */
 const MAX_DELIVERIES = 5000
 /**
- * A read that finds no new entries updates the consumer's seen time only if that time is at least
- * this old. Higher: polling consumers cause fewer writes, but their reported idle times are too
- * long by up to this much.
+ * If XREADGROUP finds no new entries, it updates the time at which the consumer was last seen only
+ * if that time is at least this old. Higher: polling consumers cause fewer writes, but their
+ * reported idle times are too long by up to this much.
  */
 const SEEN_PRECISION_MS = 50
 
@@ -210,8 +210,9 @@ function saved(call: Call): null {
 }
 
 /**
- * Implements XREADGROUP for new entries. If there is too little memory to record them as pending,
- * retries with half as many instead of failing, because only consumers can drain a full queue.
+ * Implements XREADGROUP for new entries. If there is too little memory to record the entries as
+ * pending, retries with half as many. Failing instead would leave the stream stuck, because only
+ * its consumers can drain it.
  */
 function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
   const { args, collection } = call

@@ -22,8 +22,9 @@ export interface Group {
   readonly number: number
   lastId: Buffer
   /**
-   * The number of entries, including deleted ones, that were added to the stream up to the group's
-   * last delivered ID. `UNKNOWN` if it cannot be determined.
+   * The group's read counter (`entries-read` in Redis): how many entries were ever added to the
+   * stream up to the group's last delivered ID, including deleted ones. `UNKNOWN` if it cannot be
+   * determined.
    */
   entriesRead: number
   pending: number
@@ -146,8 +147,8 @@ export class Groups {
   }
 
   /**
-   * Removes a consumer and its pending entries, in one pass over the pending entries of the group
-   * from the consumer's first one to its last one.
+   * Removes a consumer and its pending entries. To find these entries, scans the group's pending
+   * entries from the first one that the consumer owns to the last one that it owns.
    */
   deleteConsumer(group: Group, consumer: Consumer): void {
     const { items } = this.#stream.collection
@@ -233,8 +234,8 @@ export class Groups {
   }
 
   /**
-   * Moves the cursor over the items whose keys have this prefix, and yields at each one. Starts at
-   * the key `prefix` + `from`.
+   * Moves the cursor to each item whose key starts with `prefix`, and yields there. The first key
+   * that is considered is `prefix` followed by `from`.
    */
   *#scan(prefix: Buffer, from: Buffer = NO_BYTES): Generator<void, void, undefined> {
     const { buffer, items } = this.#stream.collection
@@ -242,9 +243,9 @@ export class Groups {
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
       yield
-      // Restore the cursor if the caller has moved it. The position `at` alone cannot show that: a
-      // cursor at the end of another leaf has the same position if that leaf lies directly before
-      // this item in memory.
+      // Restore the cursor if the caller has moved it. Comparing the position `at` is not enough to
+      // detect a move, so compare `keyStart` too. If another leaf lies directly before this item in
+      // memory, a cursor at the end of that leaf has the same `at`.
       if (items.at !== at || items.keyStart !== keyStart) this.#seek(buffer.subarray(keyStart, keyEnd))
     }
   }
@@ -260,8 +261,8 @@ export class Groups {
   }
 
   /**
-   * Stores an item with this key. Its value is what the caller has written to the module's scratch
-   * writer `value`, which is reset afterwards.
+   * Stores an item with this key. The caller must first have written the item's value to the
+   * module-level writer `value`, which is then emptied.
    */
   #put(key: Buffer): void {
     const { items } = this.#stream.collection

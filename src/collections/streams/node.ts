@@ -25,7 +25,10 @@ const MAX_BYTES = 4096
 const PLAIN_BYTES_AT = 1
 const NAMES_AT = 5
 const HALF_ID_BYTES = STREAM_ID_BYTES / 2
-/** The range of the characters that are packed into 4 bits each: `-`, `.`, `/` and the digits. */
+/**
+ * Numeric text in a stream entry is stored with 4 bits per character. These are the first and the
+ * last character code that can be packed this way. The range has `-`, `.`, `/` and the digits.
+ */
 const FIRST_NUMERAL = 0x2d
 const LAST_NUMERAL = 0x39
 const MAX_NUMBER_LENGTH = 32
@@ -66,7 +69,11 @@ export class StreamNode {
   /** The position after the size field that `#readSize` has last read. */
   #afterSize = 0
 
-  /** Moves before the first entry of the node in `buffer[start, end)`. */
+  /**
+   * Opens the node (a block of stream entries) in `buffer[start, end)`, with the cursor before its
+   * first entry. `baseAt` is the position of the node's base ID, relative to which the IDs of the
+   * entries are stored.
+   */
   open(buffer: Buffer, baseAt: number, start: number, end: number): this {
     this.#buffer = buffer
     this.#baseAt = baseAt
@@ -146,8 +153,8 @@ export class StreamNode {
   }
 
   /**
-   * Writes a copy of this node with one more entry to `node`. Returns false, and writes nothing, if
-   * this node is full.
+   * Writes a copy of this node (a block of stream entries) to the writer `node`, with one entry
+   * appended. Returns false, and writes nothing, if this node is full.
    */
   writeWith(node: ByteWriter, id: Buffer, fields: Buffer): boolean {
     const buffer = this.#buffer

@@ -32,8 +32,9 @@ export class Progress {
   }
 
   /**
-   * Whether the group's `entriesRead` is reliable: it is known, and no entry after the group's
-   * position was deleted or trimmed.
+   * Whether the group's counter of read entries (`entriesRead`) is reliable. That requires the
+   * counter to be known, and no entry after the group's last delivered ID to have been deleted or
+   * trimmed.
    */
   #isCounted({ entriesRead, lastId }: Group): boolean {
     if (entriesRead === UNKNOWN || compareIds(lastId, this.firstId) < 0) return false

@@ -21,10 +21,10 @@ export const Section = codes('Section', { Head: 0, Group: 1, Name: 2, Consumer: 
 export type Section = CodeOf<typeof Section>
 
 /**
- * The limit for the uncompressed size of all entries of a stream. Replies and exports repeat the
- * field names in each entry, and must still fit into one message. The limit is 2 MiB below that of
- * a collection, which allows for the overhead of storing the entries, so a stream reaches this
- * limit first.
+ * The limit for the uncompressed size of all entries of a stream. It is needed because replies and
+ * exports are uncompressed (they repeat the field names in each entry), and must fit into one
+ * message. It is 2 MiB below the size limit for collections, so that a stream reaches this limit
+ * first despite the overhead of storing its entries.
  */
 export const MAX_PLAIN_BYTES: number = MAX_COLLECTION_BYTES - 2 * 1024 * 1024
 /** An upper bound for the size of the head, the item with the counters of a stream. */
@@ -43,7 +43,7 @@ export class Stream {
   readonly entry: StreamNode = new StreamNode()
   /** The highest ID that the stream has ever had. */
   readonly lastId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
-  /** The highest ID that was deleted, other than by a trim. */
+  /** The highest ID of an entry that was deleted with XDEL. Trimming does not change it. */
   readonly maxDeletedId: Buffer = Buffer.alloc(STREAM_ID_BYTES)
   entriesAdded = 0
   length = 0
@@ -159,8 +159,8 @@ export class Stream {
   }
 
   /**
-   * Returns what `removeFirst(count)` would free: a lower bound for the stored bytes, and the
-   * uncompressed size of the entries.
+   * Returns how much removing the first `count` entries would free. `bytes` is a lower bound for
+   * the freed memory, and `plainBytes` is the uncompressed size of these entries.
    */
   sizeOfFirst(count: number): { readonly bytes: number; readonly plainBytes: number } {
     const { entry } = this
