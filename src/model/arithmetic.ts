@@ -20,8 +20,8 @@ const MINUS = 0x2d
 const ZERO = 0x30
 
 /**
- * The entry in which every addition returns its result, and the buffer for the text of a sum of
- * short integers. Both are reused.
+ * Reused objects for the result of an addition: the entry that every addition returns, and a buffer
+ * for the digits of a sum of short integers.
  */
 const SUM = new Entry()
 const SHORT_SUM = Buffer.alloc(SHORT_DIGITS + 2)
@@ -87,7 +87,10 @@ const MANTISSA_BITS = 64
 /** The binary exponent of the lowest mantissa bit in the smallest and in the largest number. */
 const MIN_EXPONENT = -16_445
 const MAX_EXPONENT = 16_383 - 63
-/** A number beyond 10 to the power of plus or minus this value is out of range. */
+/**
+ * A decimal number is out of range if its power of ten is above this value, or below the negative
+ * of this value.
+ */
 const MAX_DECIMAL_EXPONENT = 5_000
 /** Redis prints this many digits after the decimal point, and then removes trailing zeros. */
 const PRINTED_DIGITS = 17

@@ -13,8 +13,8 @@
 /**
  * An atomic unit (a transaction or script) that has begun to write may exceed the memory limit by
  * this many bytes, so that it can complete. Higher: the process may use more memory beyond its
- * limit. Lower: a transaction that enlarges a collection of the maximum size may be stored only in
- * part.
+ * limit. Lower: a transaction that needs much memory, such as one that enlarges a very large
+ * collection, may be stored only in part.
  */
 export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
 
@@ -42,8 +42,9 @@ export class AtomicUnit {
   }
 
   /**
-   * Calls `write` and groups its writes into an atomic unit, or adds them to the one that is open.
-   * The atomic unit also ends if `write` throws.
+   * Calls `write`, and makes all writes in it one atomic unit, which is admitted to memory,
+   * replicated and logged as a whole. If an atomic unit is already open, the writes join that one.
+   * A new atomic unit ends when `write` returns or throws.
    */
   run<T>(admission: UnitAdmission, write: () => T): T {
     if (this.isOpen) return write()

@@ -1,8 +1,9 @@
 /**
  * Bit fields: integers of 1 to 64 bits at any bit position of a value, as in BITFIELD of Redis.
  *
- * Bit 0 is the highest bit of the first byte. Bits after the end of the value are 0. The functions
- * use an encoded list of accesses, so that the primary of the key can execute it as one operation.
+ * Bit 0 is the highest bit of the first byte. Bits after the end of the value are 0. The reads and
+ * writes of one BITFIELD command are encoded as a list, so that the primary of the key can execute
+ * them as one operation.
  */
 
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
@@ -67,7 +68,10 @@ function* decode(encoded: Buffer): Generator<FieldAccess> {
   }
 }
 
-/** Returns the length in bytes that a value needs for the encoded writes, or 0 if all are reads. */
+/**
+ * Returns the length in bytes that a value must have to hold all fields that the encoded BITFIELD
+ * accesses write. Returns 0 if the accesses only read.
+ */
 export function writtenFieldsEnd(encoded: Buffer): number {
   let end = 0
   for (const { action, offset, width } of decode(encoded)) {
@@ -107,7 +111,9 @@ export function accessFields(encoded: Buffer, bytes: Buffer): { results: string;
   return { results, changed }
 }
 
-/** The highest or lowest integer of a type. */
+/**
+ * Returns the highest or the lowest integer that a bit field of this width and signedness can hold.
+ */
 function limitOf(signed: boolean, width: number, highest: boolean): bigint {
   const bits = BigInt(signed ? width - 1 : width)
   if (highest) return (1n << bits) - 1n

@@ -11,29 +11,32 @@ export const CallKind = {
   /** Returns the routing table of the receiver. */
   RoutingTableRequest: 2,
   /**
-   * For the given slots, returns the receiver's term, the state of its copy, and how far that copy
-   * has been replicated.
+   * Asks about some slots. For each, the receiver returns the term that it knows, the state of its
+   * copy of the slot, and the replication position of that copy.
    */
   SlotStatus: 3,
   /** Starts a slot transfer: asks the receiver to become the primary of some slots. */
   TransferOffer: 4,
   /**
-   * Returns the slots that the receiver has accepted in a slot transfer. After this call, the
-   * receiver accepts no further slots of that transfer.
+   * Asks the receiver which slots of a slot transfer it has accepted. After this call, the receiver
+   * accepts no further slots of that transfer.
    */
   TransferStatus: 5,
-  /** Asks the receiver which of the caller's copies of slots the caller may delete. */
+  /**
+   * The caller lists slots of which it stores a copy. The receiver returns those whose copy the
+   * caller may delete.
+   */
   MayDeleteCopy: 7,
   /**
-   * Notification: tells the receiver that some slots have a higher term than the receiver has used
-   * for them.
+   * Notification: sends newer terms of some slots, which the receiver adopts in place of its
+   * outdated ones.
    */
   Terms: 8,
   /** Sends invalidation rules for tags that the receiver may have missed. */
   TagRules: 13,
   /**
-   * Asks the receiver to confirm the caller as the primary of some slots. Returns the slots that
-   * the receiver confirms, and the voting members that it knows.
+   * Asks the receiver to confirm that the caller is the primary of some slots. The response has the
+   * confirmed slots, and the receiver's list of the members that may vote.
    */
   ConfirmSlots: 17,
   /**
@@ -53,7 +56,8 @@ export const CallKind = {
   /** Executes an atomic request, such as a script. */
   Function: 34,
 
-  // Other calls of the cache. `cache/remote/call-table.ts` describes each, with its layouts.
+  // Other calls of the cache. `cache/remote/call-table.ts` describes each of them and the format of
+  // its messages.
 
   Scan: 21,
   CursorScan: 23,
@@ -82,7 +86,8 @@ export const CallKind = {
   /** Returns the receiver's hot keys and memory statistics, as a `MemberTop`. */
   Top: 46,
 
-  // Calls between the RESP servers, made with `Cluster.ask`. Each layout is next to its handler.
+  // Calls between the RESP servers of different members, made with `Cluster.ask`. The message
+  // format of each call is defined next to its handler.
 
   /** Returns the number of subscribers of channels. */
   Subscribers: 50,
@@ -90,11 +95,11 @@ export const CallKind = {
   SubscribedNames: 51,
   /** Exchanges the setting `notify-keyspace-events`. */
   KeyspaceEvents: 52,
-  /** Returns the loaded scripts that the caller lacks. */
+  /** Returns the Lua scripts that the receiver has loaded and the caller lacks. */
   LoadedScripts: 53,
   /**
-   * Executes on the receiver a command that concerns all members, such as CLIENT LIST, and returns
-   * the receiver's share of the result.
+   * Asks the receiver for its part of the result of a command that concerns all members, such as
+   * CLIENT LIST.
    */
   CommandPart: 54,
   /**
@@ -104,7 +109,7 @@ export const CallKind = {
   HoldMessages: 55,
   /** Returns the number of all subscriptions. */
   Subscriptions: 56,
-  /** Returns the member and the user of a connection. */
+  /** Looks for a client connection, and returns the member that it is connected to and its user. */
   FindClient: 61,
   /**
    * Delivers CLIENT TRACKING invalidation messages for clients that are connected to the receiver.

@@ -18,8 +18,8 @@ export class Delta implements Version {
   start = 0
   end = 0
   /**
-   * A hint for the local store that the value will probably soon grow by this many bytes. Not sent
-   * to replicas.
+   * A hint that the value will probably soon grow by this many bytes, so that the local store can
+   * free memory in advance. Not sent to replicas.
    */
   growthBytes = 0
 

@@ -24,15 +24,18 @@ const STAMP_BYTES = 8
 const EXPIRY_BYTES = 6
 /** The size of the field with the length of the value. */
 const LENGTH_BYTES = 4
-/** The size of the flags, the stamp, and the length fields of writer, key and value. */
+/**
+ * The size of the fields that every encoded entry has: the flags, the version's stamp, and the
+ * lengths of the writing member's name, of the key and of the value.
+ */
 const FIXED_BYTES = 1 + STAMP_BYTES + 1 + 2 + LENGTH_BYTES
 const MAX_NAME_BYTES = 255
 export const MAX_KEY_BYTES = 0xffff
 const HIGH = 2 ** 32
 
 /**
- * Maximum number of bytes that `encodeEntry` adds to key, value and writer of an entry without
- * tags.
+ * The most bytes that an encoded entry without tags takes in addition to its key, its value and the
+ * name of the member that wrote it.
  */
 export const ENTRY_OVERHEAD = 22
 

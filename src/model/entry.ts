@@ -23,11 +23,14 @@ export class Entry extends Item {
   tombstone = false
   /** Expiry in ms since 1970, or `NEVER` (0). */
   expiresAtMs: number = NEVER
-  /** The key event that listeners get for this write. Neither stored nor encoded. */
+  /**
+   * The key event (such as `set` or `del`) that change listeners get for this write. This field is
+   * neither stored nor encoded.
+   */
   event: EventBits = 0
   /**
-   * The client that made this write, if that client wants no notification of its own changes.
-   * Otherwise empty. The store does not keep this field.
+   * Identifies the client that made this write, but only if that client wants no notification of
+   * its own changes. Otherwise empty. The store does not keep this field.
    */
   origin = ''
 

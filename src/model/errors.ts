@@ -2,7 +2,7 @@
  * All errors that clients can receive: the code, the status of each protocol, and whether the
  * request has changed anything.
  *
- * Protocol servers use these rows and no other status. Expected failures are `CacheError`s. A
+ * Protocol servers take every error status from this table. Expected failures are `CacheError`s. A
  * violated invariant is an `assert` and ends the process. Any other exception ends its request.
  */
 export interface ErrorRow {
@@ -13,8 +13,8 @@ export interface ErrorRow {
   /** gRPC status code (google.rpc.Code). */
   readonly grpc: number
   /**
-   * Whether the failed request has changed anything. `maybe`: the response was lost. `yes`: the
-   * request was executed, but a later step failed.
+   * Whether the failed request has changed any data. `maybe` means that this is unknown, because
+   * the response was lost. `yes` means that the request was executed, but a later step failed.
    */
   readonly touched: 'no' | 'maybe' | 'yes'
   /** The description of the error in the generated documentation. */
@@ -151,7 +151,7 @@ export const ERRORS = {
     'no',
     'No member could execute the request in time. It was not executed.',
   ),
-  // This error has its own code in RESP and gRPC. With the code of TRY_AGAIN, clients would
+  // This error has its own code in RESP and gRPC. If it shared the code of TRY_AGAIN, clients would
   // automatically repeat a request that may already have been executed.
   OUTCOME_UNKNOWN: row(
     503,
@@ -231,8 +231,8 @@ export type ErrorCode = keyof typeof ERRORS
 export class CacheError extends Error {
   readonly code: ErrorCode
   /**
-   * The error message without any text that the client has sent. This version goes into the log of
-   * refused requests, which other users can read.
+   * The error message without any text that the client has sent. This form of the message goes into
+   * the log of refused requests, because other users can read that log.
    */
   readonly reason: string
 
@@ -244,8 +244,9 @@ export class CacheError extends Error {
   }
 
   /**
-   * Creates an error whose message quotes text from the client. `describe` builds the message
-   * around the quoted text. In `reason`, the text is left out.
+   * Creates an error whose message quotes text from the client. The callback `describe` gets the
+   * quoted text and returns the whole message. The error's `reason`, which is meant for logs, has
+   * the same message with an ellipsis in place of the text.
    */
   static quoting(code: ErrorCode, text: string, describe: (quoted: string) => string): CacheError {
     return new CacheError(code, describe(JSON.stringify(text)), { reason: describe('"…"') })

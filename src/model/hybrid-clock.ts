@@ -6,18 +6,19 @@
  * have no direct effect.
  *
  * - Physical time follows cluster time (`cluster-time.ts`), and decides about expiry.
- * - Stamp time is the time of new stamps. Usually it is physical time. But it does not step back,
- *   and it jumps to any stamp that is more than `MAX_LEAD_MS` ahead. So it is the same on members
- *   that exchange messages, and the difference of two stamps is never much less than the time
- *   between them. Positions of copies and invalidation rules rely on that.
+ * - Stamp time is the time of new stamps. Usually it equals physical time. But it never steps back,
+ *   and it jumps forward to any received stamp that is more than `MAX_LEAD_MS` ahead. So members
+ *   that exchange messages have about the same stamp time, and the difference of two stamps is
+ *   never much less than the time between their creation. Replication positions and invalidation
+ *   rules rely on that.
  */
 import type { Clock } from '../lib/clock.ts'
 import { MAX_COUNTER, type Stamp } from './version.ts'
 
 /**
- * How far the timestamp of a new stamp may be ahead of the clock's own time, after the clock has
- * seen a stamp from a member whose clock is ahead. Until the time catches up, only the counter of
- * new stamps rises. For a larger difference, the clock jumps forward.
+ * The clock may receive a stamp from a member whose clock is ahead. If the stamp is at most this
+ * far ahead, new stamps keep its timestamp and only raise the counter, until the local time has
+ * caught up. If it is further ahead, the time for new stamps jumps forward to it.
  */
 export const MAX_LEAD_MS = 500
 /** The largest difference between the clocks of two synchronized members. */
@@ -29,18 +30,20 @@ export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
 const MAX_JUMP_MS = 100 * 365 * 86_400_000
 
 export class HybridClock {
-  /** False while the clock of a new member has not been compared with those of the others. */
+  /**
+   * False on a new member until its clock has been compared with the clocks of the other members.
+   */
   settled = true
   readonly #clock: Clock
   #offsetMs: number
   /**
-   * A lower bound for physical time. After the clock was stepped back a little, physical time
-   * stands still at this value until the clock has caught up.
+   * A lower bound for physical time, which keeps it from running backwards. After the clock was set
+   * back a little, physical time stays at this value until the clock has caught up.
    */
   #heldMs = 0
   /**
-   * Keeps the time of new stamps from falling back to physical time after it has jumped ahead:
-   * stamp time is at least monotonic time plus this offset.
+   * New stamps get a time of at least monotonic time plus this offset. The offset is set when the
+   * time for stamps jumps ahead of physical time, and keeps it from falling back afterwards.
    */
   #leadingOffsetMs = Number.NEGATIVE_INFINITY
   readonly #last = { ms: 0, counter: 0 }
@@ -82,8 +85,9 @@ export class HybridClock {
 
   /**
    * Returns the timestamp to send with a forwarded request. The receiver advances its clock past
-   * it, so that the request's writes get later versions. While this member's clock has not been
-   * compared with those of the others, returns 1, so that a wrong time does not spread.
+   * this timestamp, so that the request's writes get later versions. Returns 1 instead if this
+   * member's clock has not yet been compared with those of the other members, so that a wrong time
+   * does not spread.
    */
   sentMs(): number {
     return this.settled ? this.stampMs() : 1
@@ -95,9 +99,10 @@ export class HybridClock {
   }
 
   /**
-   * Sets the offset between physical and monotonic time. If that moves physical time back by up to
-   * `MAX_LEAD_MS`, physical time stands still instead, so that expired entries stay expired. A
-   * longer step back takes effect at once. The time of new stamps never steps back.
+   * Adjusts the clock by setting the offset from monotonic time to physical time. If the new offset
+   * would move physical time back by at most `MAX_LEAD_MS`, physical time stands still for that
+   * long instead, so that expired entries stay expired. A longer step back takes effect at once.
+   * The time of new stamps never steps back.
    */
   follow(offsetMs: number): void {
     if (offsetMs === this.#offsetMs) return
@@ -133,7 +138,7 @@ export class HybridClock {
     return { ...this.#last }
   }
 
-  /** A new stamp that is also above `floor`. */
+  /** Returns a new stamp that is above all earlier stamps of this clock, and also above `floor`. */
   nextAbove(floor: Stamp): Stamp {
     const stamp = { ms: 0, counter: 0 }
     this.stamp(stamp, floor, null)

@@ -1,23 +1,26 @@
 /**
- * Invalidation rules: an entry is visible only if its version is above the stamps of all rules that
- * apply to it. FLUSHALL, FLUSHDB and INVALIDATE create them.
+ * Invalidation rules: a rule hides the entries of a database or a key prefix that were written at
+ * or before the rule's stamp. FLUSHALL, FLUSHDB and INVALIDATE create such rules.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../lib/bytes.ts'
 import { decodeStamp, encodeStamp } from './stamp-codec.ts'
 import { DATABASES } from './stored-key.ts'
 import type { Stamp } from './version.ts'
 
-/** The longest prefix of a rule. It is short because members send each other all their rules. */
+/**
+ * The maximum length of the key prefix in an invalidation rule. The limit is low because members
+ * send each other all their rules.
+ */
 export const MAX_RULE_PREFIX_BYTES = 256
 /**
- * The minimum lifetime of an invalidation rule for a prefix. For this long, entries that the rule
- * covers may still arrive in a replication stream, and members pass the rule on to each other. Must
- * be above `PRIMARY_SILENCE_MS`.
+ * The minimum time for which an invalidation rule for a prefix is kept. The rule is needed for this
+ * long because entries that it covers may still arrive in a replication stream, and because members
+ * are still passing it on to each other. Must be above `PRIMARY_SILENCE_MS`.
  */
 export const MIN_RULE_MS = 10_000
 /**
- * The usual lifetime of a rule for a prefix or a tag. A member that was unreachable for less than
- * this time still learns the rule.
+ * The usual time for which an invalidation rule for a prefix or a tag is kept. A member that was
+ * unreachable for less than this time still learns the rule.
  */
 export const RULE_MS = 15 * 60_000
 

@@ -2,13 +2,17 @@
  * Key events: what happened to a key, as its clients are told. The names and classes are those of
  * Redis' keyspace notifications.
  *
- * An operation names its event with `Entry.event` when it writes. To add an event, add a code and a
- * row. Members send each other the codes, so their values never change.
+ * An operation that writes an entry sets `Entry.event` to the code of its event. To add an event,
+ * add a code to `EventCode` and a row to `EVENTS`. Members send each other the codes, so their
+ * values never change.
  */
 import { type BitsOf, type CodeOf, codes, tableOf } from '../lib/codes.ts'
 
 export interface KeyEvent {
-  /** `expire`: the time to live has ended. `evict`: the entry was removed to free memory. */
+  /**
+   * What has happened to the key. `expire` means that its time to live has ended, and `evict` that
+   * it was removed to free memory.
+   */
   readonly cause: 'set' | 'delete' | 'expire' | 'evict'
   /**
    * The keyspace notifications to publish. Empty for changes that have none, such as the removal of
@@ -31,9 +35,9 @@ interface Notification {
  */
 export interface ChangeListener {
   /**
-   * A key was written or removed, by a client of any member or by expiry or eviction. Called once
-   * for each change. `key` is a latin1 string. `origin` names a writing client that wants no
-   * notification of its own changes, or is empty.
+   * Called once for each change of a key: a write or deletion by a client of any member, an expiry,
+   * or an eviction. `key` is a latin1 string. `origin` identifies the client that made the change,
+   * if that client wants no notification of its own changes. Otherwise it is empty.
    */
   changed(key: string, database: number, event: KeyEvent, origin: string): void
   /**
@@ -42,15 +46,18 @@ export interface ChangeListener {
    */
   invalidated(prefix: string, database: number): void
   /**
-   * Tells the listener that any key may have changed. Called after a flush, after a slot has
-   * changed its owner, and when changes may have been missed. It is also called once a second for
-   * as long as some other member's changes are not arriving.
+   * Tells the listener that any key may have changed. Called after a flush, after a slot has got a
+   * new primary, and when changes may have been missed. While the reports of changes from another
+   * member are not arriving, it is also called once a second.
    */
   reset(): void
 }
 
 export const EventCode = codes('EventCode', {
-  /** The events for a write and for a removal that publish no keyspace notification. */
+  /**
+   * `PlainSet` is a write, and `PlainDelete` a removal, for which no keyspace notification is
+   * published.
+   */
   PlainSet: 0,
   PlainDelete: 1,
   Set: 2,
@@ -112,9 +119,12 @@ export const EventCode = codes('EventCode', {
   StreamDestroyGroup: 58,
   StreamCreateConsumer: 59,
   StreamDeleteConsumer: 60,
-  /** Only the pending entries and consumer times of a stream's group have changed. */
+  /**
+   * A consumer group of a stream has delivered, claimed or acknowledged entries. Only its pending
+   * entries and the timestamps of its consumers have changed.
+   */
   StreamDelivery: 61,
-  /** The key of this event is a prefix. All keys with that prefix were invalidated. */
+  /** All keys with a prefix were invalidated. The event has that prefix in place of a key. */
   Invalidated: 127,
 })
 export type EventCode = CodeOf<typeof EventCode>

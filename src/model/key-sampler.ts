@@ -9,15 +9,15 @@
 import type { Random } from '../lib/random.ts'
 
 /**
- * Receives a sampled key, which is valid only during the call. `count` is the number of keys since
- * the previous sample, for which this one stands.
+ * Receives a sampled key, which is valid only during the call. `count` is the weight of the sample:
+ * the number of keys that have passed since the previous sample.
  */
 type Listener = (key: Buffer, count: number) => void
 
 const SAMPLES_PER_DOUBLING = 32
 /**
- * The number of keys between two samples while there is no listener. Small enough for an unboxed
- * integer in V8.
+ * While there is no listener, the sampler picks only one key in this many. The number is small
+ * enough for V8 to store it without a heap allocation.
  */
 const IDLE_GAP = 1_000_000_000
 
@@ -37,8 +37,8 @@ export class KeySampler {
   }
 
   /**
-   * Starts over with sampling every key. Returns the number of keys that have passed since the last
-   * sample.
+   * Resets the sampling rate, so that every key is sampled again at first. Returns the number of
+   * keys that have passed since the last sample.
    */
   restart(): number {
     const unreported = this.#gap - this.#left

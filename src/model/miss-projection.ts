@@ -13,8 +13,8 @@ export interface MissProjection {
   readonly reads: number
   readonly misses: number
   /**
-   * The estimated misses for each of `MEMORY_FACTORS`. `null` until enough entries were evicted for
-   * an estimate.
+   * For each memory size in `MEMORY_FACTORS`, the number of misses that the store would have had
+   * with that size. An element is `null` until enough entries were evicted for an estimate.
    */
   readonly projected: readonly (number | null)[]
   /** The length of the time window that the counts cover, in ms. */

@@ -8,14 +8,15 @@
  */
 
 /**
- * A value of at least this length has a buffer of its own in the store. Its bytes stay valid until
- * its key gets another value, even if the entry is evicted or deleted. Must be above half of the
- * largest segment of the store.
+ * A value of at least this length has a buffer of its own in the store. A reference to the value's
+ * bytes therefore stays valid until the key gets another value, even if the entry is evicted or
+ * deleted. Must be above half the size of the store's largest memory segment.
  */
 export const OWN_BUFFER_BYTES = 4 * 1024 * 1024
 /**
- * A buffer that is this many bytes longer than its value also has space for the longest key and a
- * record header, so the store can keep the whole entry in it.
+ * The extra bytes to allocate in the buffer of a very large value. They are enough for the longest
+ * key and a record header, so the store can keep the whole entry in that buffer instead of copying
+ * the value.
  */
 export const RECORD_ROOM_BYTES = 72 * 1024
 
@@ -31,8 +32,8 @@ export function giveAway(buffer: Buffer): void {
 }
 
 /**
- * Claims a buffer that was passed to `giveAway`. Returns false if it was not, or if it is already
- * claimed.
+ * Takes the ownership of a buffer that was passed to `giveAway`. Returns false if the buffer was
+ * never given away, or was already taken.
  */
 export function takeOver(buffer: Buffer): boolean {
   return given.delete(buffer)

@@ -16,7 +16,10 @@ export const NO_MISSES = Object.fromEntries(MISS_REASONS.map((reason) => [reason
 
 /** The last removal of a key. */
 export interface Removal {
-  /** Why the key was removed. `null` means that no removal has happened since `ms`. */
+  /**
+   * Why the key was removed. `null` means that no removal is known: the key has not been removed at
+   * any time since `ms`.
+   */
   readonly reason: RemovalReason | null
   /** The time of the removal in ms since 1970. It may be up to `PRECISION_MS` too early. */
   readonly ms: number
@@ -25,9 +28,9 @@ export interface Removal {
 export const PRECISION_MS = 1000
 
 /**
- * Returns the one of two removals that better explains why a key is missing, usually the later one.
- * A flush or the loss of a slot does not prove that the key existed, so it is chosen only if it is
- * later by more than `PRECISION_MS`.
+ * Chooses between two removals of a key, and returns the one that better explains why the key is
+ * missing. Usually that is the later one. A flush or the loss of a slot does not prove that the key
+ * existed, so it is chosen only if it is later by more than `PRECISION_MS`.
  */
 export function laterRemoval(a: Removal, b: Removal): Removal {
   if ((a.reason === null) !== (b.reason === null)) return a.reason === null ? b : a

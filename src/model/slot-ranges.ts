@@ -1,10 +1,10 @@
 /**
  * Slot ranges: consecutive slots in the same state.
  *
- * Neighbouring slots usually have the same owner and replicas. So code that reviews all slots makes
- * its decision once for each range, and merely checks that the other slots equal the first. That
- * matters most while members join or leave: the code then takes new branches, V8 deoptimizes it,
- * and deciding slot by slot would take 10 ms or more.
+ * Neighbouring slots usually have the same primary and replicas. So code that must decide something
+ * for every slot decides once for each range, and merely checks that the other slots of the range
+ * have the same state as the first. That matters most while members join or leave: the code then
+ * takes new branches, V8 deoptimizes it, and deciding slot by slot would take 10 ms or more.
  */
 import { SLOT_COUNT } from './slot.ts'
 import { SlotSet } from './slot-set.ts'
@@ -17,8 +17,9 @@ import { SlotSet } from './slot-set.ts'
 const MAX_RANGE_SLOTS = 128
 
 /**
- * Returns the end of the range of slots that begins at `from`: above `from`, and at most `to`. All
- * state that the caller's decision reads must be equal within the range.
+ * Returns the end (exclusive) of a range of slots that begins at `from` and in which all slots have
+ * the same state. The state includes everything that the caller reads about a slot. The result is
+ * above `from`, and at most `to`.
  */
 export type RangeEnd = (from: number, to: number) => number
 
@@ -53,7 +54,11 @@ export function forEachRange(slots: SlotSet, endOf: RangeEnd, visit: (from: numb
   }
 }
 
-/** Returns a new set with all ranges of `slots` for whose first slot `accepts` returns true. */
+/**
+ * Returns a new set with those slots of `slots` for which `accepts` returns true. `accepts` is
+ * called only for the first slot of each range of slots with the same state, and its answer applies
+ * to the whole range.
+ */
 export function filterRanges(slots: SlotSet, endOf: RangeEnd, accepts: (slot: number) => boolean): SlotSet {
   const accepted = new SlotSet()
   forEachRange(slots, endOf, (from, to) => {

@@ -82,8 +82,8 @@ export class SlotSet {
   }
 
   /**
-   * Returns the end of the range of slots from `from` on that are either all in the set or all
-   * outside it. The result is at most `to`.
+   * Returns the first slot after `from` whose membership in the set differs from that of `from`.
+   * Returns `to` if there is no such slot below `to`.
    */
   sameUntil(from: number, to: number): number {
     const inversion = this.has(from) ? -1 : 0

@@ -22,8 +22,8 @@ export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }
  */
 export const UNSHARDED_SLOT = 0
 /**
- * A slot with more entries than this is never processed as a whole in one turn of the event loop,
- * because that would take over 5 ms.
+ * The most entries of one slot that are processed in a single turn of the event loop. More would
+ * block the event loop for over 5 ms.
  */
 export const SLOT_ENTRIES_PER_TURN = 2048
 
@@ -96,8 +96,8 @@ export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = b
 }
 
 /**
- * Returns the slot of a key that may have a hash tag. Its first opening brace is at `from` or in
- * the three bytes after it.
+ * Returns the slot of a key that contains an opening brace, and so may have a hash tag. The first
+ * opening brace must be at `from` or in the three bytes after it.
  */
 function slotOfTagged(bytes: Bytes, start: number, end: number, from: number): number {
   let open = from

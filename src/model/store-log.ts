@@ -10,9 +10,10 @@ import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
   /**
-   * The records in which replication saves the term and the replication position of each slot that
-   * this member stores, oldest first. The first record covers all slots, and later ones update some
-   * of them. Right after a start, these are the records of the previous process.
+   * The replication state of the slots that this member stores (their terms and replication
+   * positions), as encoded records, oldest first. The first record covers all slots, and each later
+   * record updates some of them. Right after a start, these are the records of the previous
+   * process.
    */
   readonly copies: readonly Buffer[]
   /**
@@ -30,7 +31,10 @@ export interface StoreLog {
    * writes.
    */
   readonly wasIntact: boolean
-  /** The highest feature level that this process or an earlier one has used. */
+  /**
+   * The highest feature level that this process, or an earlier process with the same data
+   * directory, has used. Feature levels are described in `peer-protocol.ts`.
+   */
   readonly featureLevel: number
   /** Records a new feature level. A level that is not above the current one is ignored. */
   raiseFeatureLevel(level: number): void
@@ -39,7 +43,7 @@ export interface StoreLog {
    * previous version.
    */
   applied(entry: Entry, delta: Delta | undefined): void
-  /** This version of a key has left the store, for example by eviction. */
+  /** Logs that this version of a key has left the store, for example by eviction. */
   dropped(entry: Entry): void
   /** Whether the response to a write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean

@@ -1,6 +1,6 @@
 /**
  * Tags: names that a client gives to a value when it writes it, and by which it can invalidate the
- * value (docs/decisions/0036-tags.md). Entries and operations have them as one list of bytes:
+ * value (docs/decisions/0036-tags.md). Entries and operations store their tags in this encoding:
  *
  *     stamp | 1 to 64 x (u8 length | name)
  *

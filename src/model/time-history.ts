@@ -1,10 +1,11 @@
 /**
  * Time history: tells which stamps were certainly created more than a given duration ago.
  *
- * The time that stamps carry can jump forward (`hybrid-clock.ts`), so a stamp can look older than
- * it is. The history therefore records the lowest value that this time had during the duration. Any
- * lower stamp must have been created earlier. Nothing is known about the time before the first
- * record, so a new process considers no stamp old at first.
+ * The clock from which stamps get their time can jump forward (`hybrid-clock.ts`), so a stamp can
+ * look older than it is. The history therefore records how that clock has moved, and can return the
+ * lowest time that the clock showed during the given duration. Any stamp below that time must have
+ * been created earlier. Nothing is known about the time before the first record, so a new process
+ * considers no stamp old at first.
  */
 
 interface Period {
@@ -24,8 +25,8 @@ export class TimeHistory {
   }
 
   /**
-   * Records that, from the monotonic time `nowMs` on, every member creates stamps with a time of at
-   * least monotonic time plus `offsetMs`.
+   * Records a lower bound for the timestamps of new stamps. From the monotonic time `nowMs` on, no
+   * member creates a stamp whose timestamp is below monotonic time plus `offsetMs`.
    */
   record(nowMs: number, offsetMs: number): void {
     const periods = this.#periods

@@ -2,9 +2,10 @@
  * Timing: a stopwatch that says where the time of one request went, for the slow log and for
  * tracing spans.
  *
- * A request is in one phase at a time, so the phases add up to its duration. It begins in
- * `execute`, and the cache changes the phase only if the request has to wait. If a request has
- * several operations, the latest phase change by any of them sets the phase of the request.
+ * A request is in one phase at a time, so the phases add up to its duration. A request begins in
+ * the phase `execute`, and the cache changes the phase only if the request has to wait. If a
+ * request has several operations, the latest phase change by any of them sets the phase of the
+ * request.
  */
 import type { Clock } from '../lib/clock.ts'
 
@@ -14,8 +15,9 @@ export interface Phases {
   /** The time spent waiting for a primary, a lock or memory. */
   readonly queueMs: number
   /**
-   * The time spent waiting for another member, minus the time that this other member has reported
-   * for its own phases.
+   * The time spent waiting for the member to which the request was forwarded. The time that this
+   * other member reports for queueing, executing and replicating is not included, but counted in
+   * those phases.
    */
   readonly forwardMs: number
   readonly executeMs: number
@@ -81,9 +83,10 @@ export class Timing implements Phases {
   }
 
   /**
-   * Splits up the time spent waiting for the primary: the durations that the primary has reported
-   * are subtracted from `forwardMs` and added to the matching phases. The total stays the same.
-   * Parallel operations overlap in time, so only the longest report is used.
+   * Takes the durations that the primary has reported for a forwarded request. They are subtracted
+   * from the time spent waiting for the primary (`forwardMs`), and added to the matching phases, so
+   * the total stays the same. If a request has several forwarded operations, they overlap in time,
+   * so only the one that took longest is counted.
    */
   addRemote(queueMs: number, executeMs: number, replicateMs: number): void {
     const reportedMs = queueMs + executeMs + replicateMs

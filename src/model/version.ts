@@ -1,7 +1,7 @@
 /**
- * Versions: name a write, and order the writes of one value. A version is a hybrid logical clock
- * stamp (Kulkarni et al., 2014) with 48 bits of milliseconds since 1970 and a 16-bit counter,
- * followed by the writer's name as a tie-break.
+ * A version identifies a write, and orders the writes to one key. A version is a hybrid logical
+ * clock stamp (Kulkarni et al., 2014) with 48 bits of milliseconds since 1970 and a 16-bit counter,
+ * followed by the name of the writing member as a tie-break.
  */
 export interface Stamp {
   readonly ms: number
@@ -35,7 +35,7 @@ export function compareVersions(a: Version, b: Version): number {
   return a.ms - b.ms || a.counter - b.counter || (a.writer < b.writer ? -1 : a.writer > b.writer ? 1 : 0)
 }
 
-/** Returns `ms-counter`, the format in logs and entity tags. */
+/** Formats a stamp as `ms-counter`, which is the first part of a formatted version. */
 export function formatStamp(stamp: Stamp): string {
   return `${stamp.ms}-${stamp.counter}`
 }
