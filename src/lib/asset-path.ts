@@ -1,7 +1,7 @@
 /**
  * Finds files that are installed with the code. During development, they are in the root of the
- * project, two folders above `src/lib/`. In the image, they are next to the bundle. For use at the
- * start only, because it reads the disk synchronously.
+ * project, two folders above `src/lib/`. In the image, they are next to the bundle. Use this module
+ * only while the process starts, because it reads the disk synchronously.
  */
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -9,8 +9,9 @@ import { fileURLToPath } from 'node:url'
 const FOLDERS = ['./', '../../']
 
 /**
- * Returns the absolute path of `name`, such as `peer.proto`, in the folder of `base` or two
- * folders above. `base` is the running file by default. Throws if neither file exists.
+ * Returns the absolute path of an installed file, such as `peer.proto`. Looks in the folder of
+ * `base` (by default the running file), and then two folders above it. Throws if the file is in
+ * neither place.
  */
 export function assetPath(name: string, base: string = import.meta.url): string {
   for (const folder of FOLDERS) {

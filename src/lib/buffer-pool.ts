@@ -7,14 +7,17 @@
  */
 import { garbage } from './garbage.ts'
 
-/** Smaller buffers are not reused. */
+/** Buffers below this size are not pooled, but allocated afresh each time. */
 export const MIN_POOLED_BYTES = 32 * 1024
 /**
  * The most memory that the pool keeps in unused buffers. A single buffer above this size is freed
  * instead of pooled.
  */
 export const MAX_IDLE_BYTES = 16 * 1024 * 1024
-/** There are 2^3 sizes between two powers of two, so a buffer wastes at most an eighth. */
+/**
+ * Pooled buffers are rounded up to one of 2^3 sizes between each two powers of two, so a buffer
+ * wastes at most an eighth of its size.
+ */
 const SIZE_BITS = 3
 
 export class BufferPool {
@@ -25,8 +28,9 @@ export class BufferPool {
   /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
   take(bytes: number): Buffer {
     if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes)
-    // Count these bytes towards the next check for garbage even if a buffer is reused, because
-    // storing the large value may leave one of the store's memory segments as garbage.
+    // Report the bytes to the garbage limit, which decides when to start a garbage collection. Do
+    // so even if a pooled buffer is reused, because storing the large value may turn one of the
+    // store's memory segments into garbage.
     garbage.report(bytes)
     const step = 2 ** (31 - Math.clz32(bytes) - SIZE_BITS)
     const size = Math.ceil(bytes / step) * step

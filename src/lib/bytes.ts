@@ -66,8 +66,8 @@ export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, 
 
 /**
  * Decodes `length` bytes at `start` as UTF-8, and throws a `MalformedError` if they are invalid.
- * Replacement characters are not an option: the text could become three times as long, and then not
- * fit when it is encoded again.
+ * Invalid bytes are not replaced by U+FFFD, because that could triple the length of the text, which
+ * might then no longer fit into its field when it is encoded again.
  */
 export function textAt(buffer: Buffer, start: number, length: number): string {
   const end = start + length
@@ -250,9 +250,9 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return
     let capacity = this.#buffer.length * 2
     while (capacity < needed) capacity *= 2
-    // Once a scratch writer is too large for the buffer pool, jump straight to a much larger
-    // buffer. Its unwritten pages take no memory, whereas each further doubling would leave a fully
-    // written buffer behind.
+    // When a shared scratch writer outgrows the largest size that the buffer pool keeps, give it a
+    // much larger buffer in one step. The unwritten pages of that buffer take no memory, whereas
+    // each further doubling would leave a fully written buffer behind as garbage.
     if (this.#isScratch && capacity > MAX_IDLE_BYTES) capacity = Math.max(capacity, 4 * MAX_IDLE_BYTES)
     const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)

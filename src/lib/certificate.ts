@@ -8,8 +8,8 @@ export interface Certificate {
   /** The CAs that must have issued the certificates of the other side, in PEM. */
   readonly ca: string | undefined
   /**
-   * When the certificate becomes unusable, in ms since 1970: as soon as one certificate of the
-   * chain has expired, or all CAs have.
+   * When the certificate becomes unusable, in ms since 1970. That happens as soon as any
+   * certificate of the chain has expired, or as soon as all CA certificates have expired.
    */
   readonly expiresMs: number
 }
@@ -39,7 +39,10 @@ export function parseCertificate([cert = '', key = '', ca]: readonly string[], n
   return { cert, key, ca, expiresMs: Math.min(...chain.map(expiryOf), issuersMs) }
 }
 
-/** Parses all certificates of a PEM text. Throws if there is none. `file` names it in errors. */
+/**
+ * Parses all certificates in a PEM text. Throws if there is none. `file` is the name to use for the
+ * text in error messages.
+ */
 function certificatesIn(pem: string, file: string): X509Certificate[] {
   const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(block))
   if (blocks.length === 0) throw new Error(`${file} has no certificate in PEM`)

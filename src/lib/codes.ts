@@ -4,8 +4,8 @@
  *     export const Color = codes('Color', { Red: 1, Green: 2 })
  *     export type Color = CodeOf<typeof Color>
  *
- * A code is a plain number at run time. Its type has the name of its group as a brand, so the
- * compiler rejects a bare number and a code of another group, even one with the same value.
+ * A code is a plain number at run time. Its TypeScript type is branded with the name of its group,
+ * so the compiler rejects a bare number and a code of another group, even one with the same value.
  */
 
 declare const GROUP: unique symbol
@@ -38,7 +38,10 @@ export function flags<const Name extends string, const T extends Values>(name: N
   return codes(name, values)
 }
 
-/** Returns an array that is indexed by code. The compiler requires a row for each code. */
+/**
+ * Builds a lookup table for a group of codes. `rows` has one row for the name of each code, which
+ * the compiler enforces. The result is an array of these rows, indexed by the numeric code.
+ */
 export function tableOf<G extends Values, Rows extends Record<keyof G, unknown>>(
   group: G,
   rows: Rows,

@@ -1,7 +1,7 @@
 /**
  * File watcher: reads configuration files every two seconds, so that a replaced Secret takes effect
- * without a restart. The files are read instead of watched, because the kubelet replaces a symbolic
- * link two folders above them.
+ * without a restart. The files are polled instead of watched for events, because the kubelet
+ * updates them by replacing a symbolic link two folders above them.
  *
  * Files that cannot be read or are invalid have no effect: the earlier value stays in use.
  *
@@ -24,8 +24,8 @@ export interface WatchedFiles<T> {
   /** If set, a missing file counts as an empty one, as for an optional Secret. */
   readonly isOptional?: boolean
   /**
-   * Returns the value for the contents of the files, in the order of `paths`. Throws if they are
-   * invalid. The message is logged, so it must not contain secrets.
+   * Parses the contents of the files, which are given in the order of `paths`. Throws if they are
+   * invalid. The error message is logged, so it must not contain secrets.
    */
   readonly parse: (contents: readonly string[]) => T
   /** Called with the new value when the files have changed and are valid. */
@@ -43,15 +43,16 @@ interface FileState {
 }
 
 /**
- * Returns the value of the files, and follows their changes for the lifetime of the process.
- * Rejects if they cannot be read or are invalid now. A file may have up to 1 MiB.
+ * Reads and parses the files, and returns the parsed value. Then keeps checking the files for
+ * changes, for the lifetime of the process. Rejects if the files cannot be read or are invalid at
+ * the first reading. A file may have up to 1 MiB.
  */
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
   const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
   /**
-   * The state of each file when it was last seen completely written. Being complete does not mean
-   * that the content is valid.
+   * The state of each file when it was last seen fully written, as opposed to half written. Its
+   * content may still be invalid.
    */
   const complete = await read()
   let current = complete.map(({ content }) => content)
@@ -95,9 +96,9 @@ export async function readFileBounded(path: string): Promise<string> {
 }
 
 async function readState(path: string, isOptional: boolean): Promise<FileState> {
-  // Resolve the real path, which is part of the file's identity. The inode number alone could miss
-  // a replaced file, because inode numbers are reused. The real path changes, because the kubelet
-  // creates a new folder for each version.
+  // A replaced file is recognized by its inode number and its real path, so resolve that path. The
+  // inode number alone is not enough, because inode numbers are reused. The real path changes,
+  // because the kubelet creates a new folder for each version of a file.
   const target = await realpath(path).catch(() => path)
   const file = await open(target, 'r').catch((error: NodeJS.ErrnoException) => {
     if (isOptional && error.code === 'ENOENT') return null

@@ -1,14 +1,15 @@
 /**
- * Garbage limit: starts collections before unused buffers take much memory.
+ * Garbage limit: starts garbage collections before unused buffers take much memory.
  *
- * A buffer is outside the heap, and only a garbage collection frees it. V8 waits for about 64 MiB
- * of them, because a few large values hardly fill its heap. The buffer pool avoids such garbage
- * where this project allocates. grpc-js cannot use the pool, and makes three copies of a message.
+ * A buffer is outside the heap, and only a garbage collection frees it. V8 starts a collection only
+ * after about 64 MiB of buffers have been allocated, because a few large values hardly fill its
+ * heap. The buffer pool avoids such garbage where this project allocates. grpc-js cannot use the
+ * pool, and makes three copies of a message.
  *
  * Code that handles large buffers therefore reports them here. If the memory outside the heap has
  * grown, the young generation is collected, which takes about a millisecond. If much has survived
- * such collections, the whole heap is collected. Small values fill the heap fast enough for V8's
- * own collections to come first.
+ * such collections, the whole heap is collected. Small values need no reports, because they fill
+ * the heap fast enough to trigger V8's own collections.
  *
  * A buffer that was in use for some time has left the young generation, and only a collection of
  * the whole heap would find it. That stops the process for tens of milliseconds. The last user of
@@ -26,7 +27,8 @@ import { isMarkedAsUntransferable } from 'node:worker_threads'
 const MEASURE_BYTES = 256 * 1024
 /**
  * The young generation of the heap is collected when the memory in buffers has grown by this much.
- * Lower: more buffers are still in use at the collection, and are promoted to the old generation.
+ * Lower: collections come sooner, so more buffers are still in use at that time and are promoted to
+ * the old generation.
  */
 const YOUNG_BYTES = 4 * 1024 * 1024
 /**
@@ -35,8 +37,9 @@ const YOUNG_BYTES = 4 * 1024 * 1024
  */
 const OLD_BYTES = 8 * 1024 * 1024
 /**
- * A large heap takes longer to collect. So a full collection also waits until the buffers that have
- * survived young collections amount to this share of the heap's size.
+ * A full garbage collection is started only when the buffers that have survived collections of the
+ * young generation amount to at least this share of the heap's size. This makes full collections
+ * rarer for a large heap, where they take longer.
  */
 const OLD_SHARE = 1 / 4
 /**
@@ -54,7 +57,10 @@ const BURST_BYTES = 32 * 1024 * 1024
 export const SHARED_BLOCK_BYTES = 8 * 1024
 
 export interface Heap {
-  /** `bufferBytes` is the memory outside the heap, including garbage. */
+  /**
+   * Measures the memory of the process. `bufferBytes` is the memory outside the heap, including
+   * garbage.
+   */
   measure(): { readonly heapBytes: number; readonly bufferBytes: number }
   collect(type: 'minor' | 'major'): void
   /** Calls `task` after the running code has returned, before any other event. */
@@ -80,8 +86,9 @@ export function processHeap(storeBytes: () => number): Heap {
 }
 
 /**
- * Frees the memory of a discarded buffer, unless `keep` has cancelled that. Skips the blocks that
- * Node shares among small buffers, which Node marks as untransferable.
+ * Frees the memory of a buffer that was passed to `discard`, unless `keep` was called for it since.
+ * A pool block that Node shares among small buffers is never freed. Such blocks are recognized
+ * because Node marks them as untransferable.
  */
 function detach(buffer: ArrayBuffer): void {
   if (discarded.delete(buffer) && !buffer.detached && !isMarkedAsUntransferable(buffer)) buffer.transfer(0)
@@ -91,9 +98,10 @@ export class GarbageLimit {
   #heap: Heap | null = null
   #reportedBytes = 0
   /**
-   * The baselines against which growth is measured: the lowest buffer memory seen since the last
-   * garbage collection, and since the last full one. A single measurement right after a collection
-   * would be too high, because another thread frees the buffers a little later.
+   * The baselines for measuring the growth of buffer memory. The first is the lowest measurement
+   * since the last garbage collection, and the second the lowest since the last full collection.
+   * The lowest measurement is used because one taken right after a collection would be too high:
+   * another thread frees the buffers a little later.
    */
   #youngBaseBytes = Number.POSITIVE_INFINITY
   #oldBaseBytes = Number.POSITIVE_INFINITY
@@ -115,8 +123,8 @@ export class GarbageLimit {
   }
 
   /**
-   * Collects the whole heap now. For callers whose garbage holds memory that the measurements of
-   * this class do not include.
+   * Runs a full garbage collection now. Use this if garbage holds memory that this class cannot
+   * measure, and that would therefore never trigger a collection.
    */
   collect(): void {
     this.#heap?.collect('major')

@@ -2,8 +2,8 @@
  * Glob patterns of Redis (`stringmatchlen`) over bytes: `*`, `?`, `[abc]`, `[^a-z]`, and `\` before
  * a literal byte.
  *
- * Backtracking returns only to the last `*`, because an earlier `*` need not match more than its
- * shortest match. So a match takes at most O(pattern x text) steps, where the recursion of Redis
+ * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
+ * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
  * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited to 65,536; a match
  * that needs more fails. Only unusual patterns of almost 1 KiB need more. Callers limit the length
  * of patterns.

@@ -1,7 +1,7 @@
 /**
- * Layouts: one description of a binary message, from which its encoder, its decoder and its type
- * follow. All messages between members use layouts, except those of hot paths, because a layout
- * allocates an object for each value.
+ * Layouts: a layout describes a binary message once, and provides its encoder, its decoder and its
+ * TypeScript type. Messages between members use layouts. Only those on hot paths are encoded by
+ * hand, because a layout allocates an object for each value.
  *
  * Decoders throw a `MalformedError`. They ignore bytes after the last known field, so that a later
  * release can append fields.

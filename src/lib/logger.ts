@@ -1,6 +1,7 @@
 /**
- * The interface of loggers, as in pino: fields first. Keys may be logged at `debug` only, values
- * and secrets never.
+ * The interface of loggers. As in pino, each method takes the structured fields first and then the
+ * message. Cache keys may be logged only at the level `debug`. Values and secrets must never be
+ * logged.
  */
 export interface Logger {
   debug(fields: object, message: string): void

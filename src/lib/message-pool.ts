@@ -7,9 +7,9 @@
  * chunk is reused when all its messages have been freed. One chunk is enough while the receiver
  * keeps up.
  *
- * A message may be freed once it is acknowledged, but only if it was sent over a single link. If it
- * was also sent over an earlier link, that link may still refer to its memory, even if the link is
- * broken.
+ * A message may be freed once it is acknowledged, but only if it was sent over a single link. If
+ * the message was resent after a link had broken, the broken link may still refer to the message's
+ * memory.
  */
 import { buffers } from './buffer-pool.ts'
 import { MESSAGE_HEADROOM } from './bytes.ts'
@@ -41,7 +41,10 @@ export class MessagePool {
   readonly #spare: Chunk[] = []
   #filling: Chunk | null = null
 
-  /** Allocates `length` bytes, after `MESSAGE_HEADROOM` unused bytes. */
+  /**
+   * Allocates a message of `length` bytes. `MESSAGE_HEADROOM` unused bytes precede it in memory, so
+   * that a transport can prepend its header.
+   */
   allocate(length: number): Buffer {
     const needed = MESSAGE_HEADROOM + length
     if (needed > MAX_SHARED_BYTES) {
@@ -77,8 +80,8 @@ export class MessagePool {
   }
 
   /**
-   * Gives up all memory that is in use, so that the pool never reuses it. Must be called when a
-   * link closes, because the link may still be reading unsent messages from that memory.
+   * Forgets all memory that is in use by messages, so that the pool never reuses that memory. Must
+   * be called when a link closes, because the link may still be reading unsent messages from it.
    */
   detach(): void {
     this.#chunks.clear()

@@ -1,5 +1,5 @@
 /**
- * Name cache: converts names between strings and UTF-8 bytes, and remembers the last one.
+ * Name cache: converts member names between strings and UTF-8 bytes, and remembers the last one.
  * Consecutive entries usually name the same member as their writer, so most conversions allocate
  * nothing.
  */

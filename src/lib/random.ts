@@ -56,8 +56,9 @@ export class SeededRandom implements Random {
 const POOL_WORDS = 1024
 
 /**
- * Random numbers of the operating system. They are unpredictable, so they may key a hash. They are
- * read in blocks, so that one number costs nanoseconds.
+ * Random numbers from the operating system. They are unpredictable, so they are suitable as the
+ * secret key of a hash function. They are fetched in blocks, so that one number costs only
+ * nanoseconds.
  */
 export class SystemRandom implements Random {
   readonly #pool = new Uint32Array(POOL_WORDS)

@@ -8,11 +8,11 @@
 import type { Clock } from './clock.ts'
 
 /**
- * The longest time for which one client is served before other clients get their share. A command
+ * The longest time for which one client is served before the other clients are served. A command
  * that is running when the time is up still completes.
  */
 export const TIME_SLICE_MS = 2
-/** Number of short steps between two reads of the clock. */
+/** While a time slice is running, the clock is read only once per this many short steps of work. */
 const STEPS_PER_CLOCK_READ = 16
 
 export class TimeSlice {
