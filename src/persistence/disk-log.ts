@@ -12,8 +12,9 @@
  *
  * If the disk fails, or is slower than the changes for too long, the log drops the unwritten
  * changes and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
- * snapshot is complete, the files have a gap. An empty file marks it, so that a start does not load
- * outdated values. With `always`, no write is acknowledged after a gap, so the files stay valid.
+ * snapshot is complete, the files have a gap. An empty marker file records the gap, so that a
+ * restart does not load outdated values. With `always`, no marker is needed, because no write is
+ * acknowledged after a gap.
  */
 
 import { MIN_POOLED_BYTES } from '../lib/buffer-pool.ts'
@@ -45,9 +46,10 @@ const SYNC_MS = 1000
  */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
 /**
- * A lower limit for the changes that wait to be written, which applies when a large record
- * (`MIN_POOLED_BYTES` or more) is added. The limit is lower because the member also needs memory to
- * receive and process such values. Memory that the store does not use is added to this limit.
+ * A stricter limit for the changes that wait to be written to disk. It applies when a large record
+ * (`MIN_POOLED_BYTES` or more) is added, because the member also needs memory to receive and
+ * process such large values. Any part of the store's memory limit that the store does not use is
+ * added to this limit.
  */
 const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
 /**
@@ -76,7 +78,7 @@ export interface DiskLogStats {
   readonly snapshotBytes: number
   readonly snapshotsTotal: number
   readonly failuresTotal: number
-  /** Free space of the volume, about a second ago. */
+  /** The free space on the data volume in bytes, as measured about a second ago. */
   readonly freeBytes: number
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
@@ -89,8 +91,8 @@ export interface DiskLogStats {
 }
 
 /**
- * A response that waits until its write is on disk. `changes` is how many changes the log must have
- * synced for that.
+ * A response that waits until its write is on disk. The response may be sent once the log's total
+ * number of synced changes has reached `changes`.
  */
 interface Waiter {
   readonly changes: number
@@ -124,13 +126,16 @@ export class DiskLog implements StoreLog {
    */
   #collects = true
   /**
-   * The number of the last log file after which changes are missing, or `null` if the files have no
-   * gap.
+   * If changes were lost and the files on disk therefore have a gap, this is the number of the last
+   * log file before that gap. Otherwise `null`.
    */
   #gapAfter: number | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
-  /** The next log file. Changes go to the current file until this one has been created. */
+  /**
+   * The next log file, or `creating` while it is being created. Until the log has switched to it,
+   * changes go to the current file.
+   */
   #next: DiskFile | 'creating' | null = null
   /** True while a batch is being written, or the log is switching to the next file. */
   #isBusy = false
@@ -154,8 +159,8 @@ export class DiskLog implements StoreLog {
   readonly #proceedSoon: () => void
   #timer: Timer | null = null
   /**
-   * The state of replacing the files by a new log and a snapshot. It is `running` until the
-   * snapshot has ended.
+   * The state of a rewrite, which replaces the files on disk by a new log and a snapshot. A rewrite
+   * is `running` until its snapshot has ended.
    */
   #rewrite: 'none' | 'due' | 'running' = 'none'
   #snapshot: Snapshot | null = null
@@ -190,7 +195,10 @@ export class DiskLog implements StoreLog {
     this.#tick()
   }
 
-  /** Size of the changes since the last snapshot began, written or not. */
+  /**
+   * The size in bytes of all changes since the last snapshot began, including those that are not
+   * written to disk yet.
+   */
   get bytes(): number {
     return this.#logBytes + this.#waitingBytes
   }
@@ -317,10 +325,10 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Whether another large record may be added to the changes that wait for the disk. The answer is
-   * always yes during a transaction or script, because a single one may exceed the limit. It is
-   * also always yes in the sync mode `always`, where dropping the waiting changes would fail their
-   * writes.
+   * Whether another large record may be added to the changes that wait for the disk, given the
+   * limit for their size. During a transaction or script, the answer is always yes, because one
+   * transaction alone may exceed that limit. In the sync mode `always`, the answer is also always
+   * yes, because a no would drop the waiting changes and fail their writes.
    */
   #hasRoomForPooled(waitingBytes: number): boolean {
     const { store } = this.#parts
@@ -377,8 +385,8 @@ export class DiskLog implements StoreLog {
   #writeAndSync(done: DiskDone): void {
     const file = this.#file
     // If the log has failed in the sync mode `always`, fail the snapshot too. The snapshot may
-    // contain part of a transaction whose rest was in the failed log, and this mode writes no gap
-    // marker that would keep recovery from loading it.
+    // contain only part of a transaction, and the rest was lost with the log. In the other modes, a
+    // marker file keeps recovery from loading such a snapshot, but this mode writes no marker.
     const end = (): void => done(this.#file === null && this.syncsWrites ? new Error(NO_LOG) : null)
     const sync = (): void => (this.#file === null ? end() : this.#sync(this.#file, end))
     this.#allSynced = null
@@ -402,8 +410,8 @@ export class DiskLog implements StoreLog {
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
     }
-    // The write is urgent: it must not queue behind syncs and deletions, because waiting changes
-    // take memory.
+    // Pass `true` to mark the write as urgent, so that it does not queue behind syncs and
+    // deletions. Changes take memory for as long as they wait to be written.
     file.write(batch.finish(), written, true)
   }
 
@@ -425,8 +433,8 @@ export class DiskLog implements StoreLog {
     this.#hasUnsyncedBytes = false
     file.sync((error) => {
       this.#syncs--
-      // A failed sync is a failure even if a later log file has begun, because recovery needs the
-      // older file too.
+      // Treat a sync error as a failure of the log even if the file is no longer the current log
+      // file, because recovery needs the older file too.
       if (error !== null) this.#failed(error)
       else if (file === this.#file) {
         this.#unsyncedSinceMs = isAll && bytes === this.bytes ? null : startedMs
@@ -480,10 +488,11 @@ export class DiskLog implements StoreLog {
     }
     this.#next = null
     this.#isBusy = true
-    // Sync the old log before the new one is used. Otherwise a power cut could lose the end of the
-    // old log but keep the new one. Recovery would then skip a delta whose base version is lost,
-    // and so apply only part of that delta's transaction. The mode `no` skips this sync, because
-    // too many changes could pile up while it runs.
+    // Sync the old log file before the new one is used. Otherwise a power cut could lose the end of
+    // the old file but keep the new one. The new file may have a delta (a command to replay on the
+    // previous version of a value) whose previous version was lost. Recovery would skip that delta,
+    // and so apply only part of its transaction. The sync mode `no` omits this sync, because too
+    // many changes could pile up while it runs.
     if (this.#file !== null && this.#gapAfter === null && this.#parts.sync === 'everysec')
       this.#sync(this.#file, change)
     else change()
@@ -583,8 +592,9 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Takes the next step of closing the log, once all batches are written: syncs the file, or writes
-   * a last snapshot if changes were lost, or else completes the closing.
+   * Takes the next step of closing the log, after all batches have been written. If the file has
+   * unsynced bytes, syncs it. Otherwise, if changes were lost earlier, tries once to write a last
+   * snapshot. Otherwise completes the closing.
    */
   #finishClosing(closing: { mayRetry: boolean }): void {
     if (this.#syncs > 0 || this.#next !== null || (this.#gapAfter !== null && this.#snapshot !== null)) return

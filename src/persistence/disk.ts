@@ -15,9 +15,9 @@ export type FileSizes = ReadonlyMap<string, number>
 
 export interface DiskFile {
   /**
-   * Appends the parts, which must not change before `done`. A file may have only one write at a
-   * time. An urgent write bypasses the queue of other disk calls, and only one may be in progress
-   * on the whole disk.
+   * Appends the buffers in `parts` to the file. They must not change until `done` is called. A file
+   * may have only one write in progress at a time. An urgent write bypasses the queue of other disk
+   * calls. Only one urgent write may be in progress on the whole disk.
    */
   write(parts: readonly Buffer[], done: DiskDone, isUrgent?: boolean): void
   /** Makes sure that all written bytes survive a power cut. */
@@ -33,7 +33,10 @@ export interface Disk {
    * Leaves no file if the header cannot be written.
    */
   create(name: string, header: Buffer, done: DiskResult<DiskFile>): void
-  /** Reads from `position` on. The result is the number of bytes, and 0 at the end of the file. */
+  /**
+   * Reads from a file into `into`, starting at `position`. The result is the number of bytes read,
+   * which is 0 at the end of the file.
+   */
   read(name: string, position: number, into: Buffer, done: DiskResult<number>): void
   /** Renames a file, and syncs the folder so that the new name survives a power cut. */
   rename(from: string, to: string, done: DiskDone): void
@@ -54,8 +57,9 @@ export class FolderDisk implements Disk {
   }
 
   /**
-   * Runs `calls` as soon as fewer than `MAX_THREADS` such functions are running, to limit the
-   * threads that disk access occupies. `calls` must make only one file system call at a time.
+   * Runs the function `calls`, which accesses the file system. At most `MAX_THREADS` such functions
+   * run at once, and the others wait, so that disk access does not occupy all threads of Node's
+   * pool. The function must make only one file system call at a time.
    */
   async use<T>(calls: () => Promise<T>): Promise<T> {
     if (this.#running < MAX_THREADS) this.#running++
@@ -74,7 +78,8 @@ export class FolderDisk implements Disk {
       const sizes = new Map<string, number>()
       for (const name of await readdir(this.path)) {
         const found = await stat(join(this.path, name)).catch(unlessMissing)
-        // List a broken symbolic link too, so that the folder is not mistaken for an empty one.
+        // `found` is null for a broken symbolic link. List such a link too, so that the folder is
+        // not mistaken for an empty one.
         sizes.set(name, found?.size ?? 0)
       }
       return sizes
@@ -118,8 +123,9 @@ export class FolderDisk implements Disk {
   }
 
   /**
-   * Wraps a file handle. Closing is safe at any time: it is queued behind the earlier calls, and
-   * Node waits for those in progress.
+   * Wraps a file handle as a `DiskFile`. The file may be closed at any time, because the close is
+   * queued behind the earlier calls, and Node waits for calls in progress before it closes a
+   * handle.
    */
   #fileOf(handle: FileHandle): DiskFile {
     return {

@@ -1,13 +1,13 @@
 /**
  * Folder lock: keeps a second process from using the same data.
  *
- * The file `lock` names the process that holds it. If a new process can see that process, the lock
- * is valid for as long as the holder runs. A holder on another machine or in another container
- * cannot be seen. Its lock is valid as long as it keeps renewing the file, so the new process
- * watches the file for some seconds.
+ * The file `lock` names the process that holds it. A new process checks whether the holder is still
+ * running, and takes over the lock if it is not. That check is impossible if the holder is on
+ * another machine or in another container. The holder therefore renews the file every second, and
+ * the new process watches the file for some seconds to see whether it is still being renewed.
  *
- * A holder that was paused for that long can lose its lock. Each renewal checks whether that has
- * happened.
+ * A holder that was paused during those seconds can lose its lock. Each renewal checks whether that
+ * has happened.
  */
 import { type FileHandle, open, readFile, readlink, rm, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
@@ -28,8 +28,8 @@ interface Owner {
   /** The boot ID and PID namespace in which `pid` is valid. Empty except on Linux. */
   readonly scope: string
   /**
-   * The start time of the process, which detects a reused `pid`. Empty if the operating system does
-   * not report it.
+   * The start time of the process. It tells the lock's holder from a later process that has got the
+   * same `pid`. Empty if the operating system does not report it.
    */
   readonly started: string
 }
@@ -86,7 +86,8 @@ export class FolderLock {
     this.#timer = this.#clock.after(RENEW_MS, () => {
       this.#renewal = this.#disk
         .use(() => this.#renew())
-        // Keep the lock after a disk error. The disk log reports such failures.
+        // If renewing the lock fails with a disk error, assume that the lock is still held. The
+        // error is not reported here, because the disk log reports disk failures.
         .catch(() => true)
         .then((isHeld) => (isHeld ? this.#renewLater() : this.onLost()))
     })
@@ -136,8 +137,8 @@ async function create(file: string): Promise<FileHandle> {
   try {
     await handle.writeFile(JSON.stringify(self))
   } catch {
-    // Ignore a full volume, because the member can still serve from memory. The empty lock file
-    // works as long as it is renewed.
+    // Ignore a failed write, for example on a full volume, because the member can still serve from
+    // memory. An empty lock file still works as a lock, as long as it is renewed.
   }
   return handle
 }
@@ -151,7 +152,8 @@ async function readOwner(file: string): Promise<Owner | null> {
   try {
     return JSON.parse(await readFile(file, 'utf8')) as Owner
   } catch {
-    // The owner has not written the lock file yet, or could not write it.
+    // The process that holds the lock has not written its identity into the lock file yet, or could
+    // not write it.
     return null
   }
 }

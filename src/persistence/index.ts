@@ -1,9 +1,9 @@
 /**
  * Persistence: keeps the entries of one member on disk, so that they survive a restart.
  *
- * If other members are serving its slots, a restarted member fetches the entries from them, like a
- * member without a disk. The entries from its own disk are used only for slots that no member
- * serves, for example after all members were stopped.
+ * After a restart, a member prefers the data of other members: if they are serving its slots, it
+ * fetches the entries from them, like a member without a disk. The entries from its own disk are
+ * used only for slots that no member serves, for example after all members were stopped.
  */
 import { mkdir } from 'node:fs/promises'
 import type { Clock } from '../lib/clock.ts'

@@ -23,7 +23,10 @@ export class LogFolder {
   #isAbandoned = false
   #isClosed = false
 
-  /** `kept` names the files that are renamed instead of removed when a snapshot replaces them. */
+  /**
+   * When a snapshot replaces older files, they are normally deleted. The files that are listed in
+   * `kept` are renamed instead.
+   */
   constructor(disk: Disk, logger: Logger, kept: ReadonlySet<string>) {
     this.#disk = disk
     this.#logger = logger
@@ -35,8 +38,8 @@ export class LogFolder {
   }
 
   /**
-   * Creates the marker file that says that changes are missing after this log. The file is empty,
-   * so it needs no free space.
+   * Creates the file `gap-<number>`, which tells recovery that changes are missing after the log
+   * with this number. The file is empty, so it can be created even on a full volume.
    */
   markGap(number: number): void {
     if (this.#markedGap === number) return
@@ -60,10 +63,10 @@ export class LogFolder {
   }
 
   /**
-   * Deletes the existing logs and snapshots if that is necessary and sufficient to free `bytes` for
-   * a new snapshot, and then calls `then`. Call this only if these files are outdated because later
-   * changes were lost. The marker files that say so are kept, in case an outdated file cannot be
-   * deleted.
+   * Frees disk space for a new snapshot of `bytes`, and then calls `then`. The existing logs and
+   * snapshots are deleted, but only if the volume has too little space and deleting them frees
+   * enough. Call this only if these files are outdated because later changes were lost. The `gap-`
+   * files that mark them as outdated are kept, in case a deletion fails.
    */
   makeRoom(bytes: number, then: () => void): void {
     const remove = (sizes: FileSizes, done: () => void): void => {

@@ -48,7 +48,7 @@ const HEADER_CRC_AT = 12
 /** A batch that reaches this size is written without waiting for more records. */
 export const BATCH_BYTES = 256 * 1024
 
-/** The member that wrote a file. A member without a cluster has an empty name. */
+/** The member that wrote a file. Its `name` is empty if it ran without a cluster. */
 export interface Owner {
   readonly clusterId: string
   readonly name: string
@@ -92,8 +92,8 @@ export function readFileHeader(reader: ByteReader, file: string): Owner | null {
 }
 
 /**
- * Collects the records of one batch. A large batch is kept in parts from the buffer pool, so that
- * it needs little more memory than its size, and leaves no garbage.
+ * Collects the records of one batch for the disk. A large batch is kept in several buffers from the
+ * buffer pool, so that it needs little more memory than its size, and leaves no garbage.
  */
 export class BatchWriter {
   readonly #header = Buffer.alloc(BATCH_HEADER_BYTES)

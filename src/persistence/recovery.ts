@@ -6,8 +6,9 @@
  * by the length in its header. Only if the header is damaged too does recovery search for the
  * marker bytes of the next batch, because a stored value may contain such bytes.
  *
- * If changes are missing elsewhere than at the end of a log, any earlier entry may have been
- * replaced or deleted. So only what follows a damaged part of a log, or a marked gap, is loaded.
+ * Changes can be missing in the middle of the files, because a part of a log is damaged or because
+ * a failed disk has left a gap. The missing changes may have replaced or deleted any earlier entry,
+ * so recovery loads only what follows them.
  *
  * The store keeps its memory limit and evicts by its policy. If it runs out of memory, the cause
  * may be entries that a later record would remove. So the files are read again for fewer slots at a
@@ -66,14 +67,14 @@ const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
 /**
  * If the store refuses entries during recovery, its memory limit is temporarily raised by this
- * share. The data of a full store needs that margin, because the store had used part of its reserve
- * of free memory, and because rebuilt indexes can take more memory.
+ * share. The data of a full store needs this margin for two reasons: the store may have used some
+ * of the memory that is normally kept free, and rebuilt indexes can take more memory.
  */
 const SPARE_SHARE = 1 / 32
 const MIN_SPARE_BYTES = 1024 * 1024
 /**
- * If the entries do not fit, recovery rereads the files for fewer slots at a time, down to this
- * number. Lower: it takes longer to give up.
+ * If the entries on disk do not fit into memory, recovery rereads the files and loads fewer slots
+ * in each pass. This is the fewest slots per pass that it tries. Lower: it takes longer to give up.
  */
 const MIN_SLOTS = SLOT_COUNT / 64
 const SWEEP_STEPS = 1024
@@ -100,9 +101,15 @@ export interface Recovered {
   readonly records: number
   /** Number of entries that were evicted to make room for others. */
   readonly evicted: number
-  /** Whether changes were missing in the files. The entries before that gap were left out. */
+  /**
+   * Whether the files had a gap, where changes were missing. Entries from before the gap were not
+   * loaded.
+   */
   readonly hadGap: boolean
-  /** The files that were not loaded completely. The next snapshot must not delete them. */
+  /**
+   * The files that were not loaded completely. When the next snapshot replaces them, they must be
+   * kept instead of deleted.
+   */
   readonly kept: ReadonlySet<string>
   /**
    * The highest sequence number in the name of a log, snapshot or gap file, or 0 if there is none.
@@ -154,7 +161,7 @@ export class Recovery {
   /** The current pass over the files loads the slots in `[#firstSlot, #endSlot)`. */
   #firstSlot = 0
   #endSlot = SLOT_COUNT
-  /** Whether damaged bytes were skipped in the current file since its last intact batch. */
+  /** Whether damaged bytes were skipped since the last intact batch of the current file. */
   #hasSkipped = false
   /** The files have damage that a power cut does not explain. */
   #isDamaged = false
@@ -165,19 +172,20 @@ export class Recovery {
   #featureLevel = 0
   #nowMs = 0
   /**
-   * Whether recovery has met a delta whose key was missing from the store, although the key should
-   * still be live after that delta. The entry may have been removed too early as expired.
+   * Whether a delta (a logged command that changes an existing value) has found its key missing,
+   * although the key should not have expired yet according to the delta. Recovery may then have
+   * removed the entry too early, based on its older expiry time.
    */
   #missesEntry = false
   /**
-   * The time of the earliest delta in the files. An entry that had expired by then cannot be needed
-   * by any delta.
+   * The timestamp of the earliest delta (a logged command that changes an existing value) in the
+   * files. An entry that had expired by then cannot be needed by any delta.
    */
   #firstDeltaMs = Number.POSITIVE_INFINITY
   /**
-   * The time of the latest log record so far. When recovery rereads the files because it has
-   * expired entries too early, it judges expiry by this time instead of the current time. Infinite
-   * otherwise.
+   * Normally infinite, and recovery judges expiry by the current time. If that has removed entries
+   * that later records needed, recovery rereads the files and judges expiry by this time instead.
+   * It is then the timestamp of the latest log record read so far.
    */
   #logMs = Number.POSITIVE_INFINITY
   #isInLog = false
@@ -236,7 +244,8 @@ export class Recovery {
 
   /**
    * Calls `readFiles` until all slots are loaded. Usually one pass over the files is enough. If the
-   * store runs out of memory, further passes use a raised limit, and then fewer slots at a time.
+   * store runs out of memory, the pass is repeated with a raised memory limit. If that is not
+   * enough, each further pass loads only some of the slots.
    */
   *#load(readFiles: () => Steps<void>): Steps<void> {
     const store = this.#store
@@ -269,9 +278,10 @@ export class Recovery {
   }
 
   /**
-   * Returns how many bytes recovery may use above the memory limit. The previous process may have
-   * exceeded the limit to complete a transaction, so that allowance is included, and everything
-   * that it held fits again. The allowance is left out if the limit has been lowered since.
+   * Returns by how many bytes recovery may exceed the memory limit. The previous process may have
+   * exceeded the limit by `MAX_OVERDRAFT_BYTES` to complete a transaction. The result includes that
+   * amount, so that all data of that process fits again. It does not include that amount if the
+   * memory limit has been lowered since.
    */
   #spareBytes(maxBytes: number): number {
     const overdraftBytes = maxBytes >= this.#earlierMaxBytes ? MAX_OVERDRAFT_BYTES : 0
@@ -460,8 +470,8 @@ export class Recovery {
   }
 
   /**
-   * Applies a delta record. If the store does not have the version that the delta is based on, the
-   * delta is skipped as if it had been lost.
+   * Applies a delta record, which has a command to replay on the previous version of a value. If
+   * the store does not have that previous version, the record is skipped as if it had been lost.
    */
   #applyDelta(reader: ByteReader): void {
     const entry = decodeEntry(reader, this.#entry)
@@ -483,7 +493,10 @@ export class Recovery {
   }
 }
 
-/** Yields one disk call and returns its result. Throws the error of the call. */
+/**
+ * Makes one asynchronous disk call from within a generator, for use with `yield*`. Returns the
+ * call's result, or throws its error.
+ */
 function* resultOf<T>(call: (done: DiskResult<T>) => void): Steps<T> {
   let result = undefined as T | Error
   yield (done) =>
@@ -518,9 +531,9 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
     )
-  // Refuse data that was written with other unsharded databases, because that setting determines
-  // the slots of keys. After a change, the keys of one slot would be spread over the directories of
-  // several members, and only one member's part would survive.
+  // Refuse the data if the option `unshardedDatabases` has changed since it was written, because
+  // that option determines the slots of keys. After a change, the keys of one slot would be spread
+  // over the directories of several members, and only one member's part would survive.
   if (unshardedDatabases !== (owner.unshardedDatabases ?? 0)) {
     const databases = Array.from({ length: DATABASES }, (_, i) => i).filter((i) => (unshardedDatabases >> i) & 1)
     throw new Error(

@@ -4,8 +4,8 @@
  * Each turn of the event loop adds a small part to the snapshot, and a larger part if the turn has
  * changed many entries. So the pause is in proportion to the other work of the turn, and the
  * snapshot is complete before the log that began with it is large. The file gets its final name
- * only when it is complete and synced, and the log is synced too. The log is needed because the
- * snapshot may contain only part of a transaction's writes.
+ * only when it is complete and synced, and the log is synced too. The log must be synced because
+ * the snapshot may contain only part of a transaction's writes, and the log has the rest.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -20,8 +20,8 @@ import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } 
 /** The file name of a snapshot while it is being written. */
 const PART = 'snapshot.part'
 /**
- * The fewest bytes that each turn of the event loop adds to the snapshot. Higher: requests wait
- * longer.
+ * The minimum number of bytes that are added to the snapshot in each turn of the event loop.
+ * Higher: requests wait longer.
  */
 const STEP_BYTES = 16 * 1024
 /**
@@ -58,7 +58,9 @@ export interface SnapshotParts {
 interface Log {
   readonly copies: readonly Buffer[]
   readonly featureLevel: number
-  /** The size of the log's changes, whether written or not. */
+  /**
+   * The size in bytes of all changes in the log, including those that are not written to disk yet.
+   */
   readonly bytes: number
   /** Writes and syncs all changes that the log has so far. */
   syncAll(done: DiskDone): void
@@ -133,7 +135,9 @@ export class Snapshot {
     if (!this.#isPaused) this.#parts.clock.soon(this.#step)
   }
 
-  /** Adds entries until the batch has this size. */
+  /**
+   * Adds the next entries of the store to the current batch, until the batch has a size of `bytes`.
+   */
   #collect(bytes: number): void {
     const batch = this.#batch
     const add = (entry: Entry): boolean => {
