@@ -1,5 +1,5 @@
 /**
- * Reads the compact lists of Redis, which have the items of small collections: listpacks
+ * Reads the compact formats in which Redis stores the items of small collections: listpacks
  * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6), zipmaps (`zipmap.c`, until Redis 2.4) and
  * intsets (`intset.c`). Each reader calls `each` with the strings in order, and with integers as
  * text. All throw `MalformedError`.
@@ -41,9 +41,9 @@ export function readListpack(bytes: Buffer, each: Each): void {
     else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
     else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
     else throw new MalformedError(`a listpack has no encoding ${first}`)
-    // Skip the back length, which follows each item and stores the item's length in 7 bits per
-    // byte. For a length that exactly fills these bytes, Redis may write an extra zero byte first,
-    // while Valkey does not, so both forms are accepted.
+    // Skip the field that follows each listpack item and repeats the item's length, with 7 bits per
+    // byte (`backlen` in Redis). If the length exactly fills those bytes, Redis may write an extra
+    // zero byte before them, while Valkey does not. Both forms are accepted.
     const length = reader.at - start
     reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
   }
@@ -53,7 +53,10 @@ function groupsOf(length: number): number {
   return Math.ceil((32 - Math.clz32(length)) / 7)
 }
 
-/** Returns a listpack of strings, and of integers from 0 to 2^31 - 1, as Redis 7.0 reads it. */
+/**
+ * Encodes the items as a listpack that Redis 7.0 can read. An item is a string, or an integer from
+ * 0 to 2^31 - 1.
+ */
 export function listpackOf(items: readonly (Buffer | number)[]): Buffer {
   const writer = new ByteWriter(64)
   writer.claim(LISTPACK_HEADER_BYTES)

@@ -22,7 +22,10 @@ const HEADER_BYTES = 16
 
 const INDEX_BITS = 14
 const REGISTERS = 2 ** INDEX_BITS
-/** The number of hash bits that remain after those for the register index. */
+/**
+ * The low bits of an element's 64-bit hash select a register. This is the number of remaining bits,
+ * from which the register's value (the rank) is computed.
+ */
 const RANK_BITS = 64 - INDEX_BITS
 const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8
 
@@ -44,8 +47,8 @@ export function isHyperLogLog(value: Buffer): boolean {
 }
 
 /**
- * The registers of one HyperLogLog, or of a union. In memory they are always dense, whatever the
- * encoding of the value.
+ * The registers of one HyperLogLog, or of the union of several. In memory, the registers always use
+ * the dense encoding, even if they were read from a sparse value.
  */
 export class HyperLogLog {
   /**
@@ -60,7 +63,10 @@ export class HyperLogLog {
    */
   #maySparse = true
 
-  /** Adds all elements of a value that `isHyperLogLog` accepts. Throws `MalformedError`. */
+  /**
+   * Merges an encoded HyperLogLog into this one, so that this one counts the union of their
+   * elements. `value` must have passed `isHyperLogLog`. Throws `MalformedError`.
+   */
   merge(value: Buffer): void {
     if (value[ENCODING_AT] === SPARSE) this.#mergeSparse(value)
     else {
@@ -76,7 +82,8 @@ export class HyperLogLog {
     const hash = murmurHash64A(element)
     const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
     this.#isEmpty = false
-    // The rank is the number of trailing zero bits plus one.
+    // The low bits of the hash select the register. The value for the register is the number of
+    // trailing zero bits in the rest of the hash, plus one.
     return this.#raise(Number(hash & BigInt(REGISTERS - 1)), (rest & -rest).toString(2).length)
   }
 
@@ -169,8 +176,8 @@ function registerOf(dense: Buffer, index: number): number {
 }
 
 /**
- * The function sigma of Ertl's estimator, which corrects for registers that are still 0. `x` is
- * their share.
+ * The function sigma of Ertl's HyperLogLog estimator, which corrects for registers that are still
+ * 0. `x` is the fraction of the registers that are 0.
  */
 function sigma(x: number): number {
   if (x === 1) return Number.POSITIVE_INFINITY
@@ -180,8 +187,8 @@ function sigma(x: number): number {
 }
 
 /**
- * The function tau of Ertl's estimator, which corrects for registers with the highest rank. `x` is
- * the share of the other registers.
+ * The function tau of Ertl's HyperLogLog estimator, which corrects for registers that have the
+ * highest possible value. `x` is the fraction of the registers that are below that value.
  */
 function tau(x: number): number {
   if (x === 0 || x === 1) return 0

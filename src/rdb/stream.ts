@@ -71,7 +71,7 @@ export interface StreamEnd extends StreamCounters {
  */
 export interface StreamLimits {
   readonly allowBytes: (length: number) => void
-  /** Called for each word of a node. */
+  /** Called for each item in the listpack of a stream node (a block of entries). */
   readonly allowItem: () => void
   /** Called for each group and consumer, and twice for each pending entry. */
   readonly allowGroupPart: () => void
@@ -224,9 +224,9 @@ export function writeStreamNode(writer: ByteWriter, id: Buffer, fields: readonly
 }
 
 /**
- * Writes the part of a stream that follows its nodes, up to the number of groups. A stream with
- * groups gets format version 2, which has the counters for their lag. Any other stream gets version
- * 1.
+ * Writes the part of a stream that follows its entries. The last field written is the number of
+ * consumer groups. A stream with groups is written in format version 2, which has the counters from
+ * which Redis computes a group's lag. Any other stream is written in version 1.
  */
 export function writeStreamEnd(
   writer: ByteWriter,
