@@ -19,7 +19,10 @@ export interface LifecycleParts {
 
 export class Lifecycle {
   isStopping = false
-  /** This member offers no slots to others before this time, in monotonic ms. */
+  /**
+   * The earliest time at which this member may offer to transfer its slots to other members, in
+   * monotonic ms.
+   */
   offersFromMs = 0
   readonly #context: Context
   readonly #parts: LifecycleParts
@@ -29,15 +32,16 @@ export class Lifecycle {
     this.#parts = parts
   }
 
-  /** Whether this member's clock has settled and it knows a term for every slot. */
+  /** Whether this member has chosen its initial cluster time, and knows a term for every slot. */
   get hasJoined(): boolean {
     return this.#context.hybrid.settled && this.#context.table.unowned.size === 0
   }
 
   /**
-   * Whether all copies that are assigned to this member are in sync. As an exception, a member that
-   * has taken over slots and has refused copies for lack of memory does not wait for its copies.
-   * Otherwise no member of a full cluster would become ready after all have restarted.
+   * Whether all slot copies that are assigned to this member are in sync, so that it can become
+   * ready. There is one exception: if this member has taken over slots in a failover and has also
+   * refused copies for lack of memory, the copies need not be in sync. Without the exception, a
+   * cluster whose memory is full would never become ready after all its members have restarted.
    */
   hasAssignedCopies(): boolean {
     const { table } = this.#context
@@ -51,7 +55,10 @@ export class Lifecycle {
     return true
   }
 
-  /** Begins a planned stop. The first transfer follows after `LEAVE_NOTICE_MS`. */
+  /**
+   * Begins a planned stop of this member. The first of its slots are transferred after
+   * `LEAVE_NOTICE_MS`.
+   */
   leave(): void {
     if (!this.isStopping) this.offersFromMs = this.#context.clock.now() + LEAVE_NOTICE_MS
     this.isStopping = true

@@ -2,10 +2,10 @@
  * Local replicas: the copies that this member keeps of other members' slots, and the streams that
  * update them.
  *
- * A copy takes entries only from the one stream that covers its slot. The primary begins with a
- * follow frame, which has the digest of each slot. A copy with the same digest is in sync at once.
- * Any other copy is emptied and gets a snapshot. The primary also sends digests in the background
- * (anti-entropy).
+ * A copy takes entries only from the one stream that covers its slot. A primary starts to stream a
+ * slot by sending a follow frame, which has the digest (checksum) of the slot's entries. If this
+ * member's copy has the same digest, it is in sync at once. Any other copy is emptied and gets a
+ * snapshot. The primary also sends digests in the background (anti-entropy).
  *
  * A copy whose primary is alive but silent is no longer in sync, but stays complete.
  */
@@ -47,16 +47,22 @@ export interface LocalReplicaParts {
   readonly unassigned: Pick<UnassignedCopies, 'reviewSoon'>
   readonly rules: Pick<RoutingTableBroadcast, 'invalidate'>
   /**
-   * Whether this member may use its copy to take the slot over. If so, it must not follow another
-   * primary, whose data would replace the copy.
+   * Whether this member may still use its copy of the slot to become the slot's primary. If so, it
+   * must not accept the replication stream of another primary, whose data would replace the copy.
    */
   readonly isClaimed: (slot: number) => boolean
 }
 
 export class LocalReplicas implements ReceiverEvents {
-  /** Number of entries that were discarded because their copy differed from its primary. */
+  /**
+   * The number of entries that this replica has removed because its copy of their slot differed
+   * from the primary's copy.
+   */
   replacedEntriesTotal = 0
-  /** Number of copies that had followed their primary without a gap, and yet differed from it. */
+  /**
+   * Counts how often a copy on this member differed from its primary's copy, although it had
+   * received the replication stream without a gap.
+   */
   differedTotal = 0
   readonly #context: Context
   readonly #parts: LocalReplicaParts
@@ -95,7 +101,8 @@ export class LocalReplicas implements ReceiverEvents {
     })
   }
 
-  // The handlers of frames. `ReceiverEvents` documents them.
+  // The following methods handle the frames of a replication stream. The interface `ReceiverEvents`
+  // documents them.
 
   lookUpBatch(batch: RequestBatch): void {
     this.#context.store.lookUpBatch(batch)
@@ -118,12 +125,13 @@ export class LocalReplicas implements ReceiverEvents {
     discards.finish(slot)
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
-    // An invalidation rule already hides the new entry, so its value need not be computed.
+    // A flush or invalidation has already made the resulting entry invalid, so the delta need not
+    // be applied to compute its value.
     if (store.isInvalidated(entry)) return this.#applyWrite(entry, slot)
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
-      // The delta cannot be applied, because this replica lacks the version of the key that it is
-      // based on. Any other version is now outdated and is removed, and the copy of the slot is
-      // marked as incomplete.
+      // The delta cannot be applied, because this replica lacks the version of the key that the
+      // delta is based on. If the replica has another version of the key, that version is now
+      // outdated and is removed. The copy of the slot is marked as incomplete.
       if (isKnown) store.drop(key, keyStart, keyEnd, found)
       table.copyIncomplete(slot)
       return slot
@@ -136,8 +144,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Applies a write whose key was looked up into `#handle`. Returns -1 on success, or the slot if
-   * the write did not fit.
+   * Stores a write from the primary. The entry's key must already have been looked up, with the
+   * result in `#handle`. Returns -1 on success, or the slot number if the write did not fit into
+   * memory.
    */
   #applyWrite(entry: Entry, slot: number, delta?: Delta): number {
     const isStored = this.#store(entry, slot, this.#handle, delta)
@@ -145,15 +154,18 @@ export class LocalReplicas implements ReceiverEvents {
     return isStored ? -1 : slot
   }
 
-  /** Stores an entry in a copy. If the entry does not fit, gives up the copy and returns false. */
+  /**
+   * Stores an entry in this member's copy of the slot. If the entry does not fit into memory, the
+   * whole copy is emptied, and the result is false.
+   */
   #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): boolean {
     const { hybrid, store } = this.#context
     const { key, keyStart, keyEnd } = entry
     hybrid.observe(entry)
     let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
-    // The store has a newer version of the key. That can be a leftover from another history,
-    // because a large copy takes several turns of the event loop to empty. The primary's entry must
-    // replace the leftover.
+    // The store has rejected the primary's entry, because it has a newer version of the key. That
+    // version can be a leftover from a former primary, because emptying a large copy takes several
+    // turns of the event loop. The current primary's entry must win, so the leftover is removed.
     if (outcome === 'stale' && store.peek(key, keyStart, keyEnd, this.#found, slot)) {
       store.drop(key, keyStart, keyEnd, this.#found)
       outcome = store.apply(entry, hybrid.physicalMs(), slot)
@@ -174,8 +186,9 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#streams.last(slot) !== receiver || !store.peek(key, keyStart, keyEnd, found, slot)) return
     if (isConflict) conflicted(found)
     else replicaDropped(found)
-    // The primary does not say why it removed the entry. An entry that is about to expire may have
-    // expired by the primary's clock, and does not count as evicted.
+    // The primary does not say whether it removed the entry by eviction or by expiry. If the entry
+    // is about to expire here, it is assumed to have expired, because the primary's clock may be
+    // slightly ahead.
     const isEvicted = !isConflict && found.isLive(hybrid.physicalMs() + MAX_SKEW_MS)
     store.drop(key, keyStart, keyEnd, found, isEvicted ? hybrid.physicalMs() : undefined)
   }
@@ -187,8 +200,8 @@ export class LocalReplicas implements ReceiverEvents {
   snapshot(receiver: ReplicationReceiver, slot: number, isFirst: boolean): boolean {
     const { discards, table } = this.#context
     const streams = this.#streams
-    // A copy that is in sync needs no snapshot. The primary may send one anyway, if an ownership
-    // transfer has put the copy in sync without the primary's knowledge.
+    // The snapshot is skipped if the copy is already in sync. That can happen if a slot transfer
+    // has put the copy in sync, and the primary does not know it yet.
     if (streams.of(slot) !== receiver || table.isInSync(slot)) return false
     if (isFirst) streams.declined.delete(slot)
     else if (streams.declined.has(slot)) return false
@@ -234,8 +247,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Returns the time up to which this member has received all key changes from the primary `owner`,
-   * in monotonic ms. Returns `-Infinity` if that primary does not report its changes.
+   * Returns the time up to which this member has received all key changes from the given primary,
+   * in monotonic ms. Returns `-Infinity` if that primary does not report its key changes to this
+   * member.
    */
   changesUntilMs(owner: PeerIdentity): number {
     const receiver = this.#receivers.get(owner.name)
@@ -261,8 +275,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Handles a compare frame, which has the primary's digests of some slots. If this member has
-   * ignored the earlier follow frame for these slots, it starts to follow the primary now.
+   * Handles a frame in which the primary sends the digests (checksums) of some slots for
+   * comparison. If this member has ignored the primary's earlier request to replicate these slots,
+   * it starts to replicate them now.
    */
   check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const isAwaited = checks.some(({ slot }) => !this.#context.table.isInSync(slot))
@@ -271,9 +286,10 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Compares this member's copies with the digests that their primary has sent, and follows that
-   * primary from now on. A copy with an equal digest is marked as in sync. A copy that differs is
-   * emptied, unless it is known to be partial and has followed the stream without a gap.
+   * Compares this member's copies of slots with the digests (checksums) that the primary has sent,
+   * and accepts that primary's stream for these slots from now on. A copy with an equal digest is
+   * marked as in sync. A copy that differs is emptied. The exception is a partial copy that has
+   * missed no write of the stream, because such a copy is expected to differ.
    */
   #compare(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     const { table } = this.#context
@@ -300,8 +316,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Handles the in-sync frame that ends snapshots. A copy with the primary's digest is in sync. Any
-   * other copy is emptied, and the primary repeats its snapshot.
+   * Handles the frame that ends the snapshots of some slots, and that carries the primary's digest
+   * (checksum) of each slot. A copy with the same digest is marked as in sync. A copy that differs
+   * is emptied, and the primary will send the snapshot again.
    */
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const streams = this.#streams
@@ -325,8 +342,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Whether the copy has the primary's digest. `null` if either side has no digest, because it is
-   * still removing invalidated entries.
+   * Whether this member's copy of the slot has the same digest (checksum) as the primary's copy.
+   * Returns `null` if one of the two members could not compute its digest, because it is still
+   * removing invalidated entries.
    */
   #isEqual({ slot, digest }: DigestCheck): boolean | null {
     if (this.#context.discards.slots.has(slot)) return false
@@ -354,8 +372,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Moves the copies to the new `term`. If this member has accepted the transfer as its target, it
-   * becomes primary and adds the slots to `taken`. Otherwise `taken` is null.
+   * Applies a slot transfer to this member's copies, which continue under the new `term`. If this
+   * member is the new primary and has accepted the transfer, it takes the slots over and adds them
+   * to the set `taken`. In all other cases, `taken` is null.
    */
   #followTransfer(receiver: ReplicationReceiver, term: Term, slots: SlotSet, taken: SlotSet | null): void {
     const { clock, self, table } = this.#context
@@ -372,9 +391,10 @@ export class LocalReplicas implements ReceiverEvents {
         if (!sameProcess(term, self())) this.#streams.transferred([slot], clock.now())
       } else {
         this.#streams.end(slot)
-        // Forget that the old primary streams this slot. Otherwise the next acknowledgement would
-        // tell it that the slot has another primary, and it would fail the earlier writes that
-        // still wait for that acknowledgement.
+        // This member is now the slot's primary, so it forgets that the old primary streams the
+        // slot. Otherwise its next acknowledgement would report that the slot has another primary.
+        // The old primary would then fail the writes from before the transfer that still wait for
+        // that acknowledgement.
         receiver.streamedSlots.delete(slot)
         table.take(slot, term)
         taken.add(slot)
@@ -400,8 +420,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Called when the set of in-sync copies may have changed. Schedules an acknowledgement with the
-   * new status to each primary that is affected.
+   * Called when the set of this member's in-sync copies may have changed. Each primary whose slots
+   * are affected is told the new state in an acknowledgement.
    */
   statusChanged(): void {
     for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
@@ -420,8 +440,8 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Marks copies as out of sync if their primary is alive but silent, or has never streamed. Runs
-   * once a second, and for each new cluster view.
+   * Marks this member's copies as out of sync if their primary is alive, but has sent nothing for
+   * `PRIMARY_SILENCE_MS`. Runs once a second, and for each new cluster view.
    */
   markSilentOutOfSync(nowMs: number): void {
     const { members, table } = this.#context
@@ -437,9 +457,9 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Returns an upper bound for the staleness of this member's copy, in ms: the copy has every write
-   * of its primary that is older than that. Except during a network partition, no other primary had
-   * the slot at that time. Returns `Infinity` if the copy is not in sync.
+   * Returns an upper bound for the staleness of this member's copy of the slot, in ms. The copy has
+   * every write that its primary made longer ago than that. Writes of another primary can be
+   * missing only during a network partition. Returns `Infinity` if the copy is not in sync.
    */
   staleMs(slot: number, nowMs: number): number {
     const { table } = this.#context

@@ -8,20 +8,25 @@ import { SLOT_COUNT } from '../model/slot.ts'
 // Periods
 
 /**
- * Period of `Replication.tick` while slots, copies or members are changing, and of the checks for
- * `WAIT`. Higher: snapshots, transfers and failovers take longer.
+ * The interval between ticks (`Replication.tick`) while slots, copies or members are changing. A
+ * pending `WAIT` command is checked at the same interval. Higher: snapshots, slot transfers and
+ * failovers take longer.
  */
 export const TICK_MS = 50
 /**
  * Period of `Replication.tick` while nothing is changing. Lower: an idle member uses more CPU time.
  */
 export const QUIET_TICK_MS = 250
-/** For how long after a change the ticks keep the period `TICK_MS`. */
+/**
+ * After a change of slots, copies or members, replication keeps ticking at the short interval
+ * `TICK_MS` for this long.
+ */
 export const FAST_TICKS_MS = 1000
 /**
- * Period of heartbeats to a member that has asked for this member's key changes. It must stay well
- * below `GAP_MS`. The timeouts that detect a silent peer assume this period. For streams with rarer
- * heartbeats, those timeouts are extended by the difference.
+ * The interval between heartbeats in a replication stream whose receiver has asked for this
+ * member's key changes. It must stay well below `GAP_MS`, or the receiver would assume that it has
+ * missed changes. Other streams have a longer interval, and their timeouts for detecting a silent
+ * peer are extended by the difference.
  */
 export const BEAT_MS = 100
 /**
@@ -32,26 +37,28 @@ export const BEAT_MS = 100
 export const QUIET_BEAT_MS = 2 * QUIET_TICK_MS
 export const MEMBERS_PER_QUIET_BEAT = 56
 /**
- * Period of the reviews, which look for unreachable members and for silent or unneeded copies.
- * Higher: less CPU time, and old copies are deleted later.
+ * The interval between the periodic checks (reviews) that look for unreachable members, for copies
+ * whose primary has gone silent, and for copies that are no longer needed. Higher: less CPU time,
+ * but old copies are deleted later.
  */
 export const REVIEW_MS = 1000
 /**
- * For this time after a change of slots, copies or members, every periodic review examines all
- * slots. It must exceed `IN_SYNC_BEFORE_RETURN_MS`. Afterwards, all slots are examined only every
- * `QUIET_REVIEW_MS`, in case a change went unnoticed.
+ * Replication reviews the state of its slots periodically. After a change of slots, copies or
+ * members, every review examines all slots for `CHANGE_REVIEW_MS`, which must exceed
+ * `IN_SYNC_BEFORE_RETURN_MS`. After that, all slots are examined only every `QUIET_REVIEW_MS`, in
+ * case a change went unnoticed.
  */
 export const CHANGE_REVIEW_MS = 10_000
 export const QUIET_REVIEW_MS = 5000
 /**
- * Period of the search for slots that another member should own. A stopping member searches in
- * every tick.
+ * The interval at which a primary looks for slots that it should transfer to their preferred
+ * owners. A stopping member looks for slots to transfer at every tick instead.
  */
 export const OFFER_SCAN_MS = 250
 /**
- * Delay between the start of a planned stop and the first slot transfer. In this time, the other
- * members find replicas to replace the stopping member. Lower: that work coincides with the first
- * transfer, so requests for the transferred slots wait longer.
+ * The delay between the start of a planned stop and the first slot transfer. The other members use
+ * this time to choose new replicas in place of the stopping member. Lower: they are still busy with
+ * that when the first transfer arrives, so requests for the transferred slots wait longer.
  */
 export const LEAVE_NOTICE_MS = 200
 
@@ -60,9 +67,10 @@ export const LEAVE_NOTICE_MS = 200
 /** Timeout of a call to another member. Lower: calls fail on busy machines. */
 export const CALL_TIMEOUT_MS = 1000
 /**
- * Delay before a failed call to another member is repeated, in a failover, by the fence or for the
- * majority lease. A failover also waits this long between checks whether a slot's old entries have
- * been removed. Lower: more calls to a busy member.
+ * The delay before a failed call to another member is repeated. It applies to failovers, to a
+ * fenced member's queries, and to renewals of the majority lease. A failover also polls at this
+ * interval while it waits for a slot's old entries to be removed. Lower: more calls to a busy
+ * member.
  */
 export const RETRY_MS = 50
 
@@ -74,9 +82,10 @@ export const RETRY_MS = 50
  */
 export const STREAM_WINDOW_BYTES = 8 * 1024 * 1024
 /**
- * Limit for the unacknowledged messages that are kept for one replica. Above it, the stream starts
- * over and all its copies are compared. Higher: longer interruptions need no comparison, and each
- * slow replica costs more memory.
+ * The limit for the unacknowledged stream messages that a primary keeps for one replica. If the
+ * limit is exceeded, the messages are dropped, and all of the replica's copies must be compared
+ * with the primary's again. Higher: the stream survives longer interruptions, but each slow replica
+ * costs more memory.
  */
 export const MAX_BACKLOG_BYTES = 64 * 1024 * 1024
 /**
@@ -85,8 +94,8 @@ export const MAX_BACKLOG_BYTES = 64 * 1024 * 1024
  */
 export const CONGESTED_BYTES = 4 * 1024 * 1024
 /**
- * A stream message is sent as soon as it has this size, while its data is still in the CPU cache.
- * Lower: more messages.
+ * A replication stream collects writes into a message. The message is sent as soon as it reaches
+ * this size, because its data is then still in the CPU cache. Lower: more messages.
  */
 export const FLUSH_BYTES = 64 * 1024
 /**
@@ -100,17 +109,21 @@ export const COLLECT_MS = 5
  */
 export const ACK_DELAY_MS = 25
 /**
- * Time budget for applying stream messages in one turn. The last message may exceed it. Higher:
- * longer pauses of the event loop.
+ * The time that a replica may spend on applying replication messages in one turn of the event loop.
+ * A message that was begun is always finished, even if that exceeds this time. Higher: longer
+ * pauses of the event loop.
  */
 export const STREAM_TURN_MS = 5
 /**
- * If a busy member lags behind its incoming replication streams, it spends up to this many times as
- * long on applying them as on all its other work. Lower: the member may never catch up. Higher: its
- * clients' requests wait longer.
+ * A member that lags behind its incoming replication streams gives them more CPU time. This factor
+ * is the highest ratio of the time spent on the streams to the time spent on all other work. Lower:
+ * the member may never catch up. Higher: its clients' requests wait longer.
  */
 export const STREAM_SHARE = 2
-/** A replica asks its primary for a heartbeat at most once in this time. Lower: more messages. */
+/**
+ * A replica can ask its primary for a heartbeat, to learn how current its copies are. It does so at
+ * most once in this time. Lower: more messages.
+ */
 export const REFRESH_MS = 50
 /**
  * A replica counts as in sync only if it has acknowledged all messages that are older than this
@@ -120,7 +133,10 @@ export const IN_SYNC_MS = 1000
 
 // Snapshots
 
-/** Size at which a snapshot message is complete. Higher: longer pauses of both members. */
+/**
+ * A snapshot is sent in several messages, and no more entries are added to a message once it has
+ * this size. Higher: the event loops of the primary and the replica pause longer.
+ */
 export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
 /**
  * Limit for the unacknowledged snapshot messages in a stream. Higher: new writes queue behind more
@@ -128,8 +144,8 @@ export const SNAPSHOT_MESSAGE_BYTES = 256 * 1024
  */
 export const SNAPSHOT_WINDOW_PARTS = 4
 /**
- * Limit for the entries that snapshots read in one turn, which takes a few ms. Higher: longer
- * pauses.
+ * The maximum number of entries that a primary reads for snapshots in one turn of the event loop.
+ * Reading that many takes a few ms. Higher: longer pauses of the event loop.
  */
 export const MAX_SNAPSHOT_ENTRIES_READ = 8192
 /**
@@ -141,10 +157,11 @@ export const MAX_SNAPSHOT_ENTRIES = 512
 // Memory
 
 /**
- * Every `ROUND_MS`, a member that is short of memory samples `ROUND_VICTIMS` entries, and asks
- * their primaries to evict `ROUND_SHARE` of its used memory in total. With a higher share or a
- * shorter period, fewer writes have to wait for an eviction, but more entries are evicted than
- * necessary.
+ * A member that is short of memory requests evictions in rounds, one every `ROUND_MS`. In each
+ * round, it samples `ROUND_VICTIMS` cold entries, and asks the primaries of these entries to evict.
+ * The requests of one round add up to `ROUND_SHARE` of the member's used memory. With a higher
+ * share or a shorter period, fewer writes have to wait for an eviction, but more entries are
+ * evicted than necessary.
  */
 export const ROUND_MS = 10
 export const ROUND_SHARE = 1 / 256
@@ -169,8 +186,9 @@ export const GIVE_UP_LOG_MS = 60_000
 // Replicas of this member's slots
 
 /**
- * Delay before a new replica's copy is first compared, because its assignment may still change.
- * Lower: needless snapshots. Higher: replicas are in sync later.
+ * When a primary gets a new replica, it waits this long before it compares their copies, because
+ * the choice of replicas may still change. Lower: needless snapshots. Higher: replicas are in sync
+ * later.
  */
 export const SETTLE_MS = 300
 /**
@@ -179,30 +197,36 @@ export const SETTLE_MS = 300
  */
 export const SNAPSHOT_RETRY_MS = 1000
 export const MAX_SNAPSHOT_RETRY_MS = 5 * 60_000
-/** Delay before a replica that follows another primary is told again to follow this one. */
+/**
+ * If a replica reports that it follows a different primary for a slot, this member waits this long
+ * before it asks the replica again to follow it.
+ */
 export const REFOLLOW_MS = 500
 /**
- * After a live replica has been silent for this time, its copies are assigned to other members.
- * Lower: short interruptions move data. Higher: entries have fewer copies for longer.
+ * If a replica is alive in gossip but has acknowledged nothing for this time, the primary assigns
+ * its copies to other members. Lower: short interruptions move data. Higher: entries have fewer
+ * copies for longer.
  */
 export const UNREACHABLE_AFTER_MS = 30_000
 /**
- * After a replica has been silent for this time, a substitute receives the new writes, similar to
- * hinted handoff. Higher: a broken link followed by a crash loses more writes. Lower: needless
- * temporary copies.
+ * If a replica has acknowledged nothing for this time, the primary also sends new writes to another
+ * member as a substitute, similar to hinted handoff. Higher: more writes are lost if a connection
+ * breaks and the primary then crashes. Lower: needless temporary copies.
  */
 export const SILENT_MS = 2000
 
 // Anti-entropy
 
 /**
- * Number of slots whose digests one anti-entropy message carries, in place of a heartbeat. With
- * 128, a pass over 5,461 slots takes 21 s. Higher: differences are found earlier, for more traffic.
+ * For anti-entropy, a primary regularly sends a replica the digests (checksums) of this many slots,
+ * in place of a heartbeat. With 128, comparing a third of all slots takes 21 s. Higher: differences
+ * are found earlier, but there is more traffic.
  */
 export const COMPARED_SLOTS = 128
 /**
- * Anti-entropy pauses while the store removes invalidated entries. Afterwards it pauses for at most
- * this many more heartbeats, so that the replicas can finish removing them too.
+ * Anti-entropy pauses while the store removes invalidated entries. When the store has finished, the
+ * pause continues for at most this many heartbeats, so that the replicas can finish removing the
+ * entries too.
  */
 export const MAX_SKIPPED_BEATS = 40
 /** Anti-entropy skips a replica whose backlog exceeds this size. */
@@ -211,15 +235,15 @@ export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
 // Copies on this member
 
 /**
- * After a live primary has been silent for this time, its copies on this member are no longer in
- * sync. It must exceed the time to detect a crash, so that the replica of a dying primary can take
- * over.
+ * If a primary is alive in gossip but has sent nothing for this time, this member marks its copies
+ * of that primary's slots as out of sync. This time must exceed the time to detect a crash, so that
+ * the replicas of a crashed primary are still in sync when they take over.
  */
 export const PRIMARY_SILENCE_MS = 5000
 /**
- * Before a member deletes a copy that is no longer assigned to it, it asks the slot's owner. The
- * owner waits up to this time for its replicas to acknowledge all writes. Must be below
- * `CALL_TIMEOUT_MS`.
+ * Before a member deletes a copy that is no longer assigned to it, it asks the slot's primary for
+ * permission. The primary agrees only if its assigned replicas acknowledge all writes within this
+ * time. Must be below `CALL_TIMEOUT_MS`.
  */
 export const IN_SYNC_BEFORE_DELETE_MS = 500
 /**
@@ -243,8 +267,9 @@ export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
  */
 export const TRANSFER_SYNC_MS = 200
 /**
- * A member that was offered slots accepts their transfer only within this time after it has
- * responded to the offer. Must be below `TAKE_BACK_MS` on all members.
+ * A slot transfer has two steps: the old primary offers the slots, and after the receiving member
+ * has responded, it hands them over. The receiving member accepts the handover only within this
+ * time after its response. Must be below `TAKE_BACK_MS` on all members.
  */
 export const ACCEPT_WITHIN_MS = 1000
 /**
@@ -253,14 +278,14 @@ export const ACCEPT_WITHIN_MS = 1000
  */
 export const TAKE_BACK_MS = 2000
 /**
- * Number of slots that are transferred to a member in one batch: 128, or 16 in simulations with few
- * slots. Higher: requests for these slots wait longer, because they wait until the whole batch is
- * processed. Lower: moving all slots takes longer.
+ * Slots are transferred to a member in batches of this many: 128, or 16 in simulations with few
+ * slots. Requests for a slot wait until its whole batch has been transferred. Higher: these
+ * requests wait longer. Lower: moving all slots takes longer.
  */
 export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
 /**
- * Number of slots that move to one member at a time when a stopping member runs out of time. Lower:
- * its stop takes longer.
+ * The number of slots in one transfer batch when a stopping member is close to its deadline. Lower:
+ * the member takes longer to stop.
  */
 export const HURRIED_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
 /**
@@ -270,24 +295,27 @@ export const HURRIED_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
  */
 export const FIRST_BATCH_SLOTS = 16
 /**
- * Slot transfers are rate-limited to an average of one slot per this many ms. Moving a third of all
- * slots then takes about 3 s, which a stopping member spends on draining its clients anyway. Lower:
- * transfers take CPU time from requests. Higher: slots return to their preferred owners later.
+ * The rate limit for slot transfers, as the average time per slot in ms. At this rate, a member
+ * transfers a third of all slots in about 3 s. That does not delay a stop, because a stopping
+ * member waits as long for its clients to disconnect. Lower: transfers take CPU time from requests.
+ * Higher: slots return to their preferred owners later.
  */
 export const TRANSFER_SLOT_MS = 0.5
 /**
- * How long a copy must have been in sync before its slot moves back to the preferred owner. Lower:
- * slots move to members that may not stay.
+ * A slot is transferred back to its preferred owner only after that member's copy has been in sync
+ * for this long. Lower: slots move to members that may soon disappear again.
  */
 export const IN_SYNC_BEFORE_RETURN_MS = 5000
 /**
- * No slots are offered to a member whose stream backlog exceeds this size, because requests would
- * wait for that backlog during the transfer. Higher: longer waits.
+ * A primary transfers no slots to a member while its replication stream to that member has more
+ * unacknowledged bytes than this. The handover travels in the same stream, so requests for the
+ * slots would wait until the backlog is delivered. Higher: longer waits.
  */
 export const MAX_OFFER_BACKLOG_BYTES = 256 * 1024
 /**
- * Replaces `MAX_OFFER_BACKLOG_BYTES` on a stopping member, which cannot wait for the backlog to
- * shrink.
+ * A stopping member transfers slots to another member only while its replication stream to that
+ * member has at most this many unacknowledged bytes. The limit is much higher than
+ * `MAX_OFFER_BACKLOG_BYTES`, because a stopping member cannot wait for the backlog to shrink.
  */
 export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
 
@@ -298,44 +326,57 @@ export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
  * member to take over. Then it queries all members again.
  */
 export const YIELD_TO_BETTER_COPY_MS = 500
-/** If the best candidate has not taken a slot over within this time, the next one does. */
+/**
+ * In a failover, the members that could take over a slot are ranked. If the best candidate has not
+ * taken the slot within this time, the next candidate takes it.
+ */
 export const CANDIDATE_TIMEOUT_MS = 10_000
-/** Delay before a member in a minority takes over slots, so that a majority can respond. */
+/**
+ * A member that sees only a minority of the cluster waits this long before it takes over slots, in
+ * case a majority becomes reachable again.
+ */
 export const MINORITY_WAIT_MS = 5000
 /**
- * If a slot was transferred to this member but this member did not accept it, the old owner should
- * take the slot back. If that has not happened within this time, this member takes the slot over in
- * a failover. Must exceed `TAKE_BACK_MS`.
+ * If this member has rejected the last step of a slot transfer, the slot has no active primary
+ * until the old primary takes it back. If that has not happened within this time, this member takes
+ * the slot over in a failover. Must exceed `TAKE_BACK_MS`.
  */
 export const IDLE_TRANSFER_MS = 3000
 /**
- * How long a failover candidate waits for the responses of all live members. If one is still
- * missing then, the candidate takes over under a minority term, which ranks below a quorum term.
+ * Before a member takes over slots in a failover, it queries all live members, and waits up to this
+ * time for their responses. If a response is still missing, it takes the slots anyway, but under a
+ * low-ranking term, as if it had no majority.
  */
 export const MAX_ROUND_MS = 10_000
 /**
- * After a failover candidate has queried a replica, the replica acknowledges no writes of the old
- * primary for this time. Must exceed the time that the candidate needs to query all members.
- * Higher: writes wait longer if the primary was wrongly declared dead.
+ * When a member that wants to take over a slot queries one of the slot's replicas, that replica
+ * stops acknowledging the old primary's writes for this time. Otherwise the new primary could lack
+ * acknowledged writes. Must exceed the time needed to query all members. Higher: writes wait longer
+ * if the old primary was wrongly declared dead.
  */
 export const VOTE_MS = 400
 /**
- * In a failover, a copy counts as current if it is at most this far behind the furthest one. Must
- * be above `QUIET_BEAT_MS`, and below `SILENT_MS`, after which a substitute acknowledges writes.
- * Higher: a crash loses more writes.
+ * In a failover, a copy of a slot counts as up to date if it lags at most this far behind the most
+ * advanced copy. Must be above the heartbeat interval `QUIET_BEAT_MS`. Must also be below
+ * `SILENT_MS`, after which a substitute acknowledges writes in place of a silent replica. Higher: a
+ * crash loses more writes.
  */
 export const CURRENT_MS = 1500
-/** Period for writing the positions of the copies to disk. Lower: more writes when idle. */
+/**
+ * The interval at which the replication positions of this member's slot copies are written to disk.
+ * Lower: an idle member writes to disk more often.
+ */
 export const RECORD_COPIES_MS = 5000
 /**
- * Replaces `CURRENT_MS` for a copy from disk, whose recorded position lags by up to
- * `RECORD_COPIES_MS` and an fsync.
+ * In a failover, a copy that was loaded from disk counts as up to date if it lags at most this far
+ * behind. The limit is higher than `CURRENT_MS`, because the position on disk can be older than the
+ * data by `RECORD_COPIES_MS` plus the time of an fsync.
  */
 export const CURRENT_ON_DISK_MS: number = CURRENT_MS + RECORD_COPIES_MS + 2000
 /**
- * A primary with a minority or provisional term takes a term of a higher rank after this time. For
- * a minority term, the time counts from when a majority is reachable again. For a provisional term,
- * it counts from when no absent member can have a better copy.
+ * A primary's term has a low rank if it was taken without a majority, or while an absent member may
+ * have had a better copy of the slot. Once that reason has been gone for this time, the primary
+ * replaces the term with one of a higher rank.
  */
 export const QUORUM_TERM_AFTER_MS = 10_000
 
@@ -362,8 +403,8 @@ export const OBSERVE_LINGER_MS = 10_000
  */
 export const STALL_MS = 1000
 /**
- * For this time after a long pause of the event loop, clients' writes are refused. They may have
- * waited in the socket buffers throughout the pause, and could overwrite newer values.
+ * After a long pause of the event loop, clients' writes are refused for this time. Such writes may
+ * have waited in the socket buffers throughout the pause, and could overwrite newer values.
  */
 export const AFTER_STALL_MS = 100
 /**
@@ -373,15 +414,16 @@ export const AFTER_STALL_MS = 100
  */
 export const ISOLATED_MS = 1000
 /**
- * A fenced member serves again after this time, even if some members have not responded. Higher:
- * longer outages.
+ * A member that may have lost its slots executes no requests (it is fenced) until the other members
+ * confirm its ownership. After this time, it serves again even if some members have not responded.
+ * Higher: longer outages.
  */
 export const FENCE_MS = 500
 /**
- * A member that was paused or cut off for `LONG_PAUSE_MS` was probably declared dead and has lost
- * its slots. It then waits up to `LONG_FENCE_MS` for the responses of all members before it serves
- * again, because any missing response could report the new owner. On a busy machine, new
- * connections take up to a second.
+ * A member that was paused or cut off for `LONG_PAUSE_MS` was probably declared dead, and may have
+ * lost its slots. Before it serves again, it asks all members who owns the slots, and waits up to
+ * `LONG_FENCE_MS` for their responses. The wait is long because any one response could name a new
+ * primary, and new connections take up to a second on a busy machine.
  */
 export const LONG_PAUSE_MS = 2500
 export const LONG_FENCE_MS = 2000
@@ -389,15 +431,16 @@ export const LONG_FENCE_MS = 2000
 // Majority lease
 
 /**
- * How long a voter's confirmation of a slot is valid after its request was sent. Higher: an
+ * The duration of a majority lease. When another member confirms that this member is primary of a
+ * slot, the confirmation is valid for this time, counted from when it was requested. Higher: an
  * isolated primary accepts writes for longer, and failovers wait longer. Lower: requests wait on
  * busy machines.
  */
 export const LEASE_MS = 1000
 /**
- * After a voter has confirmed that a primary owns a slot, it refuses to confirm that slot to any
- * other primary for this time. On all members, this must exceed `LEASE_MS` by more than their
- * clocks can drift apart.
+ * After a member has confirmed that a primary owns a slot, it refuses to confirm that slot to any
+ * other primary for this time. This time must exceed the duration of the primary's lease
+ * (`LEASE_MS`) by more than the clocks of two members can drift apart.
  */
 export const PROMISE_MS = 1100
 /**
@@ -406,22 +449,23 @@ export const PROMISE_MS = 1100
  */
 export const RENEW_MS = 250
 /**
- * How long requests wait for a quorum before writes are refused, unless gossip shows a minority
- * earlier. Must be below `forwardTimeoutMs`. Lower: short interruptions fail writes.
+ * While a primary has no majority lease, its requests wait. After this time, writes are refused
+ * instead. They are refused sooner if gossip shows that this member is in a minority. Must be below
+ * `forwardTimeoutMs`. Lower: short interruptions make writes fail.
  */
 export const REFUSE_AFTER_MS = 2000
 
 // Routing table
 
 /**
- * Shortest time between two broadcasts of the routing table if only the in-sync copies have
- * changed. A change of primaries is sent at the end of the turn. Lower: more traffic while
- * snapshots are sent.
+ * If only the list of this member's in-sync copies has changed, its routing table is broadcast at
+ * most once in this time. A change of the slots that it is primary of is broadcast without this
+ * delay. Lower: more traffic while snapshots are sent.
  */
 export const PUBLISH_MS = 200
 /**
- * When gossip announces a new routing table, this member waits this long for its broadcast before
- * it fetches the table.
+ * When gossip reports that a peer has a new routing table, this member waits this long for the peer
+ * to broadcast the table. If the table does not arrive, this member requests it.
  */
 export const TABLE_FETCH_AFTER_MS = 100
 /** Delay before a failed fetch of a routing table is repeated. */
@@ -430,9 +474,10 @@ export const TABLE_RETRY_MS = 1000
 // Conflicts
 
 /**
- * After this time in contact with all members, a member would have heard if another primary had
- * taken over one of its slots, so it begins to trim its write log. Lower: a deposed primary may
- * have forgotten keys that it must report. Higher: a later partition evicts more keys.
+ * A primary logs the keys that it writes, so that it can report them to its successor if it is
+ * deposed. It trims this log only after it has been in contact with all members for this time,
+ * because by then it would have heard of any successor. Lower: a deposed primary may have forgotten
+ * keys that it must report. Higher: a later partition evicts more keys.
  */
 export const CALM_MS = 10_000
 /**
@@ -441,7 +486,8 @@ export const CALM_MS = 10_000
  */
 export const SHARED_AFTER_MS = 3000
 /**
- * The write log uses this share of the store's capacity, up to the maximum. A record needs 12 bytes
+ * A primary logs the keys that it writes, to resolve conflicts after a partition. This log may use
+ * this share of the store's capacity, but at most `MAX_WRITE_LOG_BYTES`. A record needs 12 bytes
  * plus its key. Lower: the log overflows sooner during a partition, and whole slots must then be
  * evicted instead of single keys.
  */
@@ -449,8 +495,9 @@ export const WRITE_LOG_SHARE = 1 / 32
 export const MAX_WRITE_LOG_BYTES = 8 * 1024 * 1024
 export const WRITE_LOG_CHUNK_BYTES = 128 * 1024
 /**
- * Limits for the conflicting keys that a deposed primary sends in one call. Higher: longer pauses
- * of the owner that evicts them.
+ * A deposed primary reports the keys that it has written to the new primary, which evicts them.
+ * These are the limits for the keys in one such call. Higher: the new primary's event loop pauses
+ * longer.
  */
 export const CONFLICT_CALL_KEYS = 1024
 export const CONFLICT_CALL_BYTES = 256 * 1024
@@ -458,9 +505,10 @@ export const CONFLICT_CALL_BYTES = 256 * 1024
 // Tags
 
 /**
- * Period in which invalidation rules for tags are passed on to other members. If the store has not
- * applied a rule after one to two periods, the listeners for key changes get a reset. Higher: fewer
- * resets, and clients keep old values for longer.
+ * The interval at which tag invalidations are passed on to other members. It also limits how long
+ * the store may take to remove the invalidated keys: after one to two intervals, the listeners for
+ * key changes are told that any key may have changed. Higher: that happens less often, but clients
+ * keep old values for longer.
  */
 export const TAG_RULES_MS = 400
 
@@ -473,7 +521,7 @@ export const TAG_RULES_PER_CALL = 4096
 // Limits of bookkeeping
 
 /**
- * A member remembers the outcome of this many offers of slots that it has received, because the old
- * owner may ask later whether the transfer succeeded.
+ * A member remembers the outcome of this many slot transfers that were offered to it, because the
+ * old primary may ask later whether a transfer succeeded.
  */
 export const MAX_REMEMBERED_OFFERS = 1000

@@ -32,7 +32,7 @@ export interface PrimaryWriteParts {
 }
 
 export class PrimaryWrites {
-  /** Samples the written keys, for the report of hot keys. */
+  /** Samples the keys that this member writes, to find the hot keys. */
   readonly sampler: KeySampler = new KeySampler()
   readonly #context: Context
   readonly #parts: PrimaryWriteParts
@@ -49,8 +49,8 @@ export class PrimaryWrites {
   }
 
   /**
-   * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
-   * caller sets the version.
+   * Stores a write in a slot that this member is primary of, and streams it to the slot's replicas.
+   * The caller must already have set the entry's version.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     this.sampler.note(entry.key, entry.keyStart, entry.keyEnd)
@@ -61,12 +61,18 @@ export class PrimaryWrites {
     return result
   }
 
-  /** Adds a key to the write log. Also called for a write that has changed nothing. */
+  /**
+   * Logs that a key was written, so that this member can report the key to the new primary if it is
+   * deposed. This is also called for writes that have left the value unchanged.
+   */
   logWrite(key: Buffer, start: number, end: number, slot: number): void {
     if (this.#parts.stability.mayBeDeposed) this.#parts.log.add(key, start, end, slot, this.#context.hybrid.last)
   }
 
-  /** Applies a client's invalidation rule here, and later on the other members. */
+  /**
+   * Applies a client's invalidation of a database or key prefix on this member, and schedules it to
+   * be passed on to the other members.
+   */
   invalidate(rule: InvalidationRule): void {
     this.#parts.routingTables.invalidate(rule, true)
     if (rule.scope !== 'database' || isSharded(rule.database)) return
@@ -101,16 +107,21 @@ export class PrimaryWrites {
    * no keyspace notification.
    */
   onEntryInvalidated(entry: Entry, slot: number): void {
-    // The change is also reported for a slot that this member is transferring. If the transfer is
-    // reverted, listeners may get no `reset`, so they would never hear of the change.
+    // The change is reported even if this member is in the middle of transferring the slot. A
+    // completed transfer tells listeners that any key may have changed, but a reverted transfer may
+    // not. Without this report, they would then never hear of the change.
     if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
       this.#changes.report(entry, EventCode.PlainDelete)
   }
 
-  /** Evicts an entry from all copies, because a deposed primary has written its key. */
+  /**
+   * Evicts an entry on this member and on the slot's replicas. Called when a deposed primary has
+   * also written the key, so that the value here may be outdated.
+   */
   evictConflict(entry: Entry, slot: number): void {
     const { conflicted, store } = this.#context
-    // The lookup gives `entry` the size and the version of the stored entry.
+    // The lookup fills `entry` with the size and the version of the stored entry, which the calls
+    // below need.
     if (!store.peek(entry.key, entry.keyStart, entry.keyEnd, entry, slot)) return
     conflicted(entry)
     if (this.#changes.isObserved) this.#changes.report(entry, EventCode.Evicted)

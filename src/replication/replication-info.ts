@@ -11,8 +11,9 @@ export interface ReplicaCopy {
 }
 
 /**
- * Describes one member's copies in reports. To save allocations, all slots share the two objects
- * `complete` and `partial`, and `isInSync` tells which of them applies to a slot.
+ * Describes one member's copies of slots, for reports about the cluster. A copy is either complete
+ * or partial, so two shared objects describe all of them, which saves allocations. The function
+ * `isInSync` tells which of the two objects applies to a slot.
  */
 interface MemberCopies {
   readonly isInSync: (slot: number, own: boolean) => boolean
@@ -51,10 +52,11 @@ export class ReplicationInfo {
   }
 
   /**
-   * Returns a function that lists the replicas of a slot in preference order, and whether each is
-   * in sync. For this member's slots, that comes from the replicas' acknowledgements, and for other
-   * slots from their routing tables. The function is valid only in the current turn of the event
-   * loop. Equal list elements are the same object.
+   * Returns a function that lists the replicas of a slot in preference order, and says whether each
+   * is in sync. For slots that this member is primary of, the sync state comes from the replicas'
+   * acknowledgements. For other slots, it comes from the routing tables that the replicas publish.
+   * The function is valid only in the current turn of the event loop. Equal list elements are the
+   * same object, so callers can compare them by identity.
    */
   copies(): (slot: number) => ReplicaCopy[] {
     const { table } = this.#context
@@ -107,14 +109,14 @@ export class ReplicationInfo {
     return {
       backlogBytes,
       /**
-       * Among the replicas with unacknowledged messages: the longest time since one has
-       * acknowledged anything.
+       * The longest time for which any replica with unacknowledged messages has acknowledged
+       * nothing, in seconds.
        */
       lagSeconds: lagMs / 1000,
       replicaSlotsOutOfSync,
       /**
-       * Time since anti-entropy last finished comparing all in-sync slots with a replica, in ms.
-       * The value is that of the replica with the oldest comparison.
+       * The longest time since anti-entropy last completed a comparison of all in-sync slots with a
+       * replica, in ms. The maximum is taken over all replicas.
        */
       sinceComparedMs,
     }

@@ -54,7 +54,7 @@ import { UnassignedCopies } from './unassigned-copies.ts'
 export type ReplicationStats = ReturnType<Replication['stats']>
 
 export class Replication {
-  /** Samples the keys that this member writes as their primary, for the report of hot keys. */
+  /** Samples the keys that this member writes as their primary, to find the hot keys. */
   readonly writes: KeySampler
   /** A read-only view of replication, for reports about the cluster. */
   readonly replicationInfo: ReplicationInfo
@@ -88,7 +88,7 @@ export class Replication {
   readonly #announceRoutesSoon: () => void
   /** Whether the slot table has changed a term or a role since the last call of `routesChanged`. */
   #ownersChanged = false
-  /** Changes whenever a route may have changed. */
+  /** A counter that increases whenever the primary of any slot may have changed. */
   routeVersion = 1
   readonly #wake: () => void
 
@@ -104,16 +104,17 @@ export class Replication {
       isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
         this.#ownersChanged = true
-        // The new term may need a failover: it may belong to a process that has ended, or to an
-        // earlier process of this member.
+        // The slot table has adopted a new term, so the slot may need a failover. The term may name
+        // a process that has already ended, including an earlier process of this member.
         this.#failover.markDirty()
         this.#routesSoon()
       },
       publicationChanged: (primaries) => {
         this.#scheduler.noteChange()
         this.#routingTables.changed(primaries)
-        // The majority lease is renewed after the new routing table is broadcast, because a voter
-        // confirms a slot only if it already knows that this member owns the slot.
+        // The majority lease is renewed only after the new routing table is broadcast. The order
+        // matters because the other members confirm this member's lease for a slot only if they
+        // already know that this member is the slot's primary.
         if (primaries) this.#lease.primariesChanged()
         this.#localReplicas.statusChanged()
       },
@@ -264,8 +265,8 @@ export class Replication {
   }
 
   /**
-   * Evicts up to `steps` entries so that a write of `bytes` fits into the slot's replicas. Returns
-   * false if more must be evicted.
+   * Evicts at most `steps` entries, to make space in the slot's replicas for a write of `bytes`.
+   * Returns false if more entries must be evicted.
    */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean {
     return this.#evictions.prepare(bytes, this.#replicas.of(slot), steps)
@@ -304,18 +305,19 @@ export class Replication {
   }
 
   /**
-   * Whether this member still has to send conflicting keys of the slot, or has a better copy than
-   * its owner. The simulation uses this to tell when a split brain is resolved.
+   * Whether a split brain in this slot is still unresolved on this member. That is so if this
+   * member still has to report the keys that it wrote as a deposed primary, or if it has a better
+   * copy than the current primary. The simulation waits for this to become false.
    */
   hasConflicts(slot: number): boolean {
     return this.#conflicts.isPending(slot) || this.#failover.hasBetterCopy(slot)
   }
 
   /**
-   * Returns an upper bound for the staleness of this member's copy of the slot, in ms. It is
-   * measured at the start of this turn of the event loop, because all requests in the turn were
-   * sent before then. Returns `Infinity` if the copy is not in sync, or while this member is
-   * fenced.
+   * Returns an upper bound for the staleness of this member's copy of the slot, in ms. The
+   * staleness is measured at the start of this turn of the event loop. That is sufficient, because
+   * every request that is handled in this turn was sent before then. Returns `Infinity` if the copy
+   * is not in sync, or while this member is fenced.
    */
   staleMs(slot: number): number {
     return this.#fence.isFenced
@@ -324,8 +326,8 @@ export class Replication {
   }
 
   /**
-   * Asks the slot's primary for a heartbeat. Its arrival lowers `staleMs` to the time of a round
-   * trip.
+   * Asks the slot's primary for a heartbeat. When the heartbeat arrives, this member knows that its
+   * copy is stale by no more than one round trip.
    */
   refreshCopy(slot: number): void {
     this.#localReplicas.refresh(slot)
@@ -365,14 +367,17 @@ export class Replication {
   }
 
   /**
-   * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
-   * caller sets the version.
+   * Stores a write in a slot that this member is primary of, and streams it to the slot's replicas.
+   * The caller must already have set the entry's version.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     return this.#primaryWrites.write(entry, slot, handle, delta)
   }
 
-  /** Adds a key to the write log. Also called for a write that has changed nothing. */
+  /**
+   * Logs that a key was written, so that this member can report the key to the new primary if it is
+   * deposed. This is also called for writes that have left the value unchanged.
+   */
   logWrite(key: Buffer, start: number, end: number, slot: number): void {
     this.#primaryWrites.logWrite(key, start, end, slot)
   }
@@ -385,13 +390,19 @@ export class Replication {
     return this.#conflicts.log.withhold(write)
   }
 
-  /** Reports the changes of keys on all members. Returns a function that removes the listener. */
+  /**
+   * Adds a listener for the key changes on all members, and calls `ready` when the listener starts
+   * to get them. Returns a function that removes the listener.
+   */
   observe(listener: ChangeListener, ready: () => void): () => void {
     this.#wake()
     return this.#changes.observe(listener, ready)
   }
 
-  /** Applies an invalidation rule here, and later on the other members. */
+  /**
+   * Applies an invalidation of a database or key prefix on this member, and schedules it to be
+   * passed on to the other members.
+   */
   invalidate(rule: InvalidationRule): void {
     this.#primaryWrites.invalidate(rule)
   }
@@ -402,25 +413,26 @@ export class Replication {
   }
 
   /**
-   * Calls `done` with true when one replica, or all, have all writes of the slot so far, or with
-   * false after `timeoutMs`.
+   * Waits until replicas have acknowledged all writes to the slot so far. If `all` is true, every
+   * live replica must do so, and otherwise one is enough. Calls `done` with true on success, and
+   * with false on failure or after `timeoutMs`.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
     this.#ackWaiters.waitForAck(slot, all, timeoutMs, done)
   }
 
   /**
-   * Streams a no-op to the slot's replicas. Its acknowledgement proves that they still follow this
-   * primary.
+   * Sends an empty frame to the slot's replicas. A replica's acknowledgement of that frame proves
+   * that it still accepts this member as the primary.
    */
   writeNoOp(slot: number): void {
     this.#replicas.writeNoOp(slot)
   }
 
   /**
-   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or until
-   * `timeoutMs` has passed. `done` gets, for each replica, the time for which it has received all
-   * writes. `AckWaiters.spans` has the details.
+   * Waits until each of the slots has `wanted` replicas that have all writes of the last `ageMs`,
+   * or until `timeoutMs` has passed. `done` gets a list that says how far back each replica has
+   * every write, in ms. `AckWaiters.spans` has the details.
    */
   replicaSpans(
     slots: readonly number[],
@@ -456,7 +468,10 @@ export class Replication {
     this.#primaryWrites.onEntryInvalidated(entry, slot)
   }
 
-  /** The stamp time at which the slot was last taken over without a complete copy, or 0. */
+  /**
+   * Returns when this member last took the slot over without a complete copy, in ms of the hybrid
+   * logical clock, or 0.
+   */
   lostStampMs(slot: number): number {
     return this.#lostSlots.lostStampMs(slot)
   }
@@ -531,8 +546,8 @@ export class Replication {
   }
 
   /**
-   * Reports this member's memory to all primaries at once, after its limit or eviction policy has
-   * changed.
+   * Tells all primaries that stream to this member how much memory it has free. Called after its
+   * memory limit or eviction policy has changed.
    */
   reportMemory(): void {
     this.#localReplicas.acknowledge()
@@ -554,14 +569,17 @@ export class Replication {
     this.#fence.onLeft()
   }
 
-  /** Records the positions of the copies on disk. A planned stop must call this before `close`. */
+  /**
+   * Records on disk how far each of this member's slot copies has been replicated. A planned stop
+   * must call this before `close`.
+   */
   recordStop(): void {
     this.#volume.onLeft()
   }
 
   /**
-   * Forces the failover of all slots without an owner, so that it no longer waits for absent
-   * members. Returns the number of these slots.
+   * Forces the failover of all slots that have no live primary, without waiting for absent members.
+   * Returns the number of these slots.
    */
   forceFailover(): number {
     return this.#failover.force()
@@ -637,8 +655,8 @@ export class Replication {
       refusedTotal: this.#pressure.refusedTotal,
       staleEntriesDiscardedTotal: this.#localReplicas.replacedEntriesTotal,
       /**
-       * How often a copy on this member differed from its primary, although it had followed the
-       * stream without a gap.
+       * Counts how often a copy on this member differed from its primary's copy, although it had
+       * received the replication stream without a gap.
        */
       differedTotal: this.#localReplicas.differedTotal,
     }
@@ -667,7 +685,8 @@ export class Replication {
 
   #announceRoutes(): void {
     if (this.#closed) return
-    // A change of owners may also have changed which copies are in sync, so the primaries are told.
+    // When slots change their primary, this member's copies of them may go in or out of sync. So
+    // the primaries are sent the current state of the copies.
     if (this.#ownersChanged) this.#localReplicas.statusChanged()
     this.#ownersChanged = false
     this.#context.routesChanged()

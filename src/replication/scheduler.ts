@@ -1,9 +1,9 @@
 /**
  * Scheduler: runs the periodic work of all parts of replication from one timer.
  *
- * While slots, copies or members are changing, a tick comes every `TICK_MS`, and the reviews, which
- * read all slots, run once a second. In a quiet cluster both are rarer, so that an idle member uses
- * little CPU time. `options.ts` has the periods.
+ * While slots, copies or members are changing, a tick comes every `TICK_MS`, and the checks that
+ * examine all slots (the reviews) run once a second. In a quiet cluster both are rarer, so that an
+ * idle member uses little CPU time. `options.ts` has the periods.
  */
 
 import { untilNext } from '../lib/clock.ts'

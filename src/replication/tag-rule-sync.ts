@@ -1,10 +1,10 @@
 /**
- * Tag rule sync: passes the invalidation rules for tags on to members that INVALIDATE did not
- * reach.
+ * Tag rule sync: passes tag invalidations (tag rules) on to the members that the INVALIDATE command
+ * did not reach.
  *
- * There are too many of these rules for the routing table. Each member therefore sends every peer
- * the rules that the peer's process has not confirmed: regularly, and first of all on a new
- * connection.
+ * Other invalidations travel with the routing table, but tag rules are too numerous for that.
+ * Instead, each member sends every peer the rules that the peer has not confirmed yet. It does so
+ * periodically, and as the first message on a new connection.
  *
  * Listeners for key changes are told of each key when the store applies a rule to that key. If the
  * store needs longer than `TAG_RULES_MS` to apply a rule, they are told that any key may have
@@ -17,10 +17,13 @@ import type { Context } from './core/context.ts'
 import type { PeerIdentity } from './core/peers.ts'
 import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from './options.ts'
 
-/** How far one process of a peer has received this member's tag rules. */
+/** Tracks which of this member's tag invalidations one process of a peer has received. */
 interface Progress {
   readonly generation: number
-  /** The peer has confirmed all rules up to this number. */
+  /**
+   * Tag invalidations are numbered in sequence. The peer has confirmed all of them up to this
+   * number.
+   */
   confirmed: number
   openCalls: number
 }
@@ -30,9 +33,10 @@ export class TagRuleSync {
   readonly #peers = new Map<string, Progress>()
   #lastRoundMs = 0
   /**
-   * Two sequence numbers of tag rules. `#due` is the newest rule at the previous periodic check,
-   * which the store should have applied by now. `#reset` is the newest rule when the listeners for
-   * key changes were last told that any key may have changed.
+   * Tag invalidations are numbered in sequence, and these fields hold two such numbers. `#due` is
+   * the newest invalidation at the previous periodic check, which the store should have applied by
+   * now. If the store is late, the listeners for key changes are told that any key may have
+   * changed. `#reset` is the newest invalidation at the last time that this happened.
    */
   #due = 0
   #reset = 0

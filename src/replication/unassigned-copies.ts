@@ -1,7 +1,7 @@
 /**
- * Unassigned copies: deletes the copies that are neither assigned nor streamed to this member, as
- * soon as their owner reports that all its replicas are in sync. Such a copy misses new writes,
- * so it could bring old values back if all other copies were lost.
+ * Unassigned copies: deletes this member's copies of slots that it no longer replicates. Such a
+ * copy misses new writes, so it could bring old values back if all other copies were lost. A copy
+ * is deleted as soon as the slot's primary reports that all its replicas are in sync.
  */
 import { coalesced } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
@@ -27,7 +27,10 @@ export interface UnassignedCopyParts {
 }
 
 export class UnassignedCopies {
-  /** Whether the last review has found any unassigned copies. */
+  /**
+   * Whether the last call of `review` has found copies of slots that this member no longer
+   * replicates.
+   */
   exist = false
   /** Calls `review` at the end of this turn. */
   readonly reviewSoon: () => void
@@ -43,7 +46,10 @@ export class UnassignedCopies {
     )
   }
 
-  /** Finds the unassigned copies, and asks their owners whether they may be deleted. O(slots). */
+  /**
+   * Finds this member's copies of slots that it no longer replicates, and asks the primaries of
+   * those slots whether the copies may be deleted. O(slots).
+   */
   review(): void {
     const { members, self, table, view } = this.#context
     const endOf: RangeEnd = (from, to) => this.#parts.streams.rangeEnd(from, view().ring.rangeEnd(from, to))
@@ -66,8 +72,9 @@ export class UnassignedCopies {
   }
 
   /**
-   * On the owner: selects the slots of which the caller may delete its copy, because their assigned
-   * replicas are in sync and have acknowledged all writes.
+   * Runs on the primary, when a former replica asks whether it may delete its copies of `slots`.
+   * Passes the permitted slots to `done`. A copy may be deleted if the slot's assigned replicas are
+   * in sync and have acknowledged all writes.
    */
   #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
     const nowMs = this.#context.clock.now()

@@ -2,9 +2,10 @@
  * Conflicts: resolves a split brain. After a partition or a pause, a deposed primary may have
  * acknowledged writes that the winning history of the slot lacks.
  *
- * The values of these writes are discarded with the copy. The deposed primary sends their keys to
- * the owner of the slot. The owner evicts these keys, because its values may be older than a write
- * that a client relies on. Keys that the eviction policy protects stay as they are.
+ * The values of these writes are lost, because the deposed primary's copy is replaced. But the
+ * deposed primary sends the written keys to the slot's new primary (the owner). The owner evicts
+ * these keys, because its own values for them may be older than a write that a client relies on.
+ * Keys that the eviction policy protects stay as they are.
  *
  * A partition into two equal halves is a special case, because neither side has a majority. If the
  * owner has written nothing since the histories forked, its response says so, and the deposed
@@ -34,27 +35,34 @@ import {
 import { WriteLog, type WrittenKeys } from './write-log.ts'
 
 export interface ConflictParts {
-  /** Evicts an entry of a slot that this member is primary of, in all copies. */
+  /** Evicts an entry from every copy of its slot. This member must be the slot's primary. */
   readonly evict: (entry: Entry, slot: number) => void
-  /** Makes this member primary of the slots again, with the copies that it still has. */
+  /**
+   * Makes this deposed member primary of the slots again, using the copies of them that it still
+   * has.
+   */
   readonly takeBack: (slots: SlotSet) => void
 }
 
 /**
- * A deposed primary's claim to take a slot back. It succeeds if the primary under `term` has not
- * written to the slot since `forkStampMs`.
+ * A deposed primary's claim to take a slot back after a partition. The claim succeeds if the slot's
+ * new primary, which holds `term`, has not written to the slot since the two sides diverged at
+ * `forkStampMs`.
  */
 interface Claim {
   readonly term: Term
   readonly forkStampMs: number
 }
 
-/** The part of a `ConflictingKeys` call that concerns one slot. */
+/**
+ * A deposed primary sends the keys that it has written to the new primary in a `ConflictingKeys`
+ * call. This is the part of such a call that concerns one slot.
+ */
 interface Part {
   readonly slot: number
   /**
-   * If the caller wants to take the slot back: the stamp time at which its history and the owner's
-   * history forked. Otherwise 0.
+   * The timestamp in ms at which the deposed primary's data and the new primary's data diverged. It
+   * is set only if the deposed primary wants to take the slot back, and is 0 otherwise.
    */
   readonly forkStampMs: number
   readonly keys: readonly Buffer[] | 'all'
@@ -62,9 +70,9 @@ interface Part {
 
 export class Conflicts {
   /**
-   * Counters for the keys that deposed primaries have reported to this member. A key is evicted
-   * here if the eviction policy allows that. Otherwise the key keeps its value, and the deposed
-   * primary's write counts as dropped.
+   * After a split brain, a deposed primary reports the keys that it has written, and this member
+   * evicts them. The first counter has the evicted keys. The second has the keys that the eviction
+   * policy protects: they keep this member's value, so the deposed primary's write is lost.
    */
   evictedTotal = 0
   droppedTotal = 0
@@ -72,19 +80,25 @@ export class Conflicts {
   readonly #context: Context
   readonly #parts: ConflictParts
   /**
-   * Writes before this stamp time are old enough to be part of every history of their slot, so they
-   * cannot cause a conflict.
+   * Writes with a timestamp before this time (in ms) are assumed to have reached every member that
+   * could take over their slot. A failover cannot lose them, so they cannot cause a conflict.
    */
   #sharedStampMs = 0
   /**
-   * For each slot that got a new history in this turn of the event loop: the stamp from which the
-   * new history may lack this member's writes.
+   * The slots that had a failover in this turn of the event loop. For each slot, the value is the
+   * timestamp from which on the new primary may lack this member's writes.
    */
   readonly #forks = new Map<number, Stamp>()
-  /** By slot: the conflicting keys that this member still has to send to the slot's owner. */
+  /**
+   * By slot: the keys that this member wrote before it was deposed as primary, and that it still
+   * has to report to the new primary.
+   */
   readonly #unsent = new Map<number, WrittenKeys>()
   readonly #claims = new Map<number, Claim>()
-  /** Whether the last partition left this member on a side with half of the members. */
+  /**
+   * Whether this member saw only about half of the members during the last network partition, so
+   * that it had no majority but was not in a clear minority either.
+   */
   #wasHalf = false
   #isSending = false
   #calls = 0
@@ -100,8 +114,8 @@ export class Conflicts {
   }
 
   /**
-   * Whether this member still has to send conflicting keys to the owner of the slot. Without
-   * `slot`, the question is about all slots.
+   * Whether this member, as a deposed primary, still has to tell the slot's new primary which keys
+   * it has written. If `slot` is omitted, returns whether that is so for any slot.
    */
   isPending(slot?: number): boolean {
     if (slot === undefined) return this.#forks.size + this.#unsent.size > 0
@@ -109,16 +123,17 @@ export class Conflicts {
   }
 
   /**
-   * Whether this member was deposed but may still take the slot back, and must therefore keep its
-   * copy of the slot.
+   * Whether this member was deposed as the slot's primary but may still take the slot back. If so,
+   * it must keep its copy of the slot.
    */
   isClaimed(slot: number): boolean {
     return this.#claims.size > 0 && sameTerm(this.#claims.get(slot)?.term ?? null, this.#context.table.term(slot))
   }
 
   /**
-   * Trims the write log and sends pending keys. `isCalm` means that all members have been in
-   * contact for `CALM_MS`.
+   * Trims the log of recently written keys, and sends unreported conflicting keys to the new
+   * primaries of their slots. `isCalm` must be true if all members have been in contact for
+   * `CALM_MS`, and the log is trimmed only then.
    */
   tick(isCalm: boolean): void {
     const quorum = this.#context.view().quorum()
@@ -131,13 +146,14 @@ export class Conflicts {
   }
 
   /**
-   * Called when a slot gets a term that belongs to another history, before this member gives up its
-   * role. Records from which stamp on the new history may lack this member's writes, so that the
-   * keys of those writes are sent to the new owner.
+   * Called when this member learns of a failover of the slot, before it gives up its role. The new
+   * primary may lack this member's latest writes. This method records the timestamp from which on
+   * writes may be missing, so that the keys of those writes are later sent to the new primary.
    */
   onHistoryChanged(slot: number, before: Term, term: Term): void {
     const { partition, table } = this.#context
-    // No write is lost if the slot returns to the history of this member's own copy.
+    // If the new term continues the same history of writes as this member's own copy, none of this
+    // member's writes is lost.
     if (sameHistory(table.copyTerm(slot) ?? before, term)) return
     const isDirect = sameProcess(term.history.source, before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
@@ -154,11 +170,11 @@ export class Conflicts {
   }
 
   /**
-   * Handles an invalidation rule that arrives late, after this primary has already written entries
-   * that are newer than the rule. A client may have computed those entries from values that the
-   * rule invalidates, so they are evicted too. Entries that the eviction policy protects are
-   * evicted only if `isRequest` is true, which means that the client that sent the rule still waits
-   * for its response.
+   * Handles an invalidation rule (a flush of a database or a key prefix) that reaches this primary
+   * late. The rule itself hides only entries that are older than the rule. Newer matching entries
+   * are evicted here too, because a client may have computed them from values that should already
+   * have been invalid. Entries that the eviction policy protects are evicted only if `isRequest` is
+   * true, which means that the client that sent the rule still waits for its response.
    */
   onLateRule(rule: InvalidationRule, isRequest: boolean): void {
     const { store, table } = this.#context
@@ -172,8 +188,9 @@ export class Conflicts {
     for (const slot of table.primarySet()) if (store.slotNewestMs(slot) > rule.ms) since.set(slot, rule)
     const written = this.log.keysSince(since, 'all')
     for (const slot of since.keys()) {
-      // If this member became primary after the rule's stamp, its write log lacks the writes of the
-      // earlier primary, so all keys of the slot are examined.
+      // The keys written since the invalidation are normally taken from the write log. If this
+      // member became primary only after the invalidation, the log lacks the earlier primary's
+      // writes, so all keys of the slot are examined.
       const keys = table.knownTerm(slot).ms >= rule.ms ? 'all' : (written.get(slot) ?? [])
       if (keys === 'all') this.#evictAll(slot, selects)
       else for (const key of keys) this.#evictIf(Buffer.from(key, 'latin1'), slot, selects)
@@ -197,7 +214,8 @@ export class Conflicts {
   }
 
   /**
-   * Sends conflicting keys to an owner, one call at a time. The next tick repeats a failed call.
+   * Reports keys that this member wrote before it was deposed to one of the new primaries. Only one
+   * call is in flight at a time. A failed call is repeated at the next tick.
    */
   #send(): void {
     if (this.#isSending || this.#unsent.size === 0) return
@@ -206,7 +224,8 @@ export class Conflicts {
     const owners = table
       .owners()
       .filter((one) => !members.isGone(one.name, one.generation) && slots.copy().retainAll(one.slots).size > 0)
-    // The owners are called round robin, so that an unresponsive one does not block the others.
+    // The new primaries are called round robin, so that an unresponsive one does not block the
+    // others.
     const owner = owners[this.#calls++ % owners.length]
     if (owner === undefined) return
     const parts = this.#nextParts(slots.retainAll(owner.slots))
@@ -243,9 +262,10 @@ export class Conflicts {
   }
 
   /**
-   * Handles the owner's response to a call with conflicting keys. The owner has evicted the keys of
-   * the `applied` slots. It has not written to the `idle` slots since the histories forked, so this
-   * member may take those back. Returns whether the response lists any slot.
+   * Runs on a deposed primary that has reported its written keys, and handles the new primary's
+   * response. In the slots `applied`, the new primary has evicted those keys. To the slots `idle`,
+   * it has written nothing since the two diverged, so this member may take those slots back.
+   * Returns whether the response lists any slot.
    */
   #settle(parts: readonly Part[], applied: SlotSet, idle: SlotSet): boolean {
     const takenBack = new SlotSet()
@@ -260,15 +280,16 @@ export class Conflicts {
       if (isDone || takenBack.has(slot)) this.#unsent.delete(slot)
     }
     if (takenBack.size > 0) this.#parts.takeBack(takenBack)
-    // Taking a slot back begins a new history, which was recorded as a fork. That history has all
-    // writes of this member, so there are no conflicts to report.
+    // Taking a slot back looks like a failover, so it was noted in `#forks` as a possible loss of
+    // this member's writes. But this member has kept all its writes, so the note is removed.
     for (const slot of takenBack) this.#forks.delete(slot)
     return applied.size + idle.size > 0
   }
 
   /**
-   * On the owner: evicts the keys that a deposed primary has sent. Responds with the slots that
-   * were handled, and with those that the caller may take back.
+   * Runs on a slot's new primary, and evicts the keys that a deposed primary reports to have
+   * written. Returns two sets of slots as the response: the slots whose keys were handled, and the
+   * slots that the deposed primary may take back.
    */
   #receive(body: Buffer): Buffer {
     const { hybrid, logger, store, table } = this.#context
@@ -281,13 +302,13 @@ export class Conflicts {
         continue
       }
       applied.add(slot)
-      // The keys are also added to this member's write log. If this member is deposed later, it
-      // must report them to the next owner.
+      // The reported keys are also added to this member's write log. If this member is deposed
+      // later, it must report them in turn to the slot's next primary.
       if (keys !== 'all') for (const key of keys) this.#evictKey(key, slot)
       else {
         counts.wholeSlots++
-        // The caller has not listed its keys, so the number of dropped writes is unknown. The
-        // metric counts one for the whole slot.
+        // The deposed primary has reported the whole slot instead of single keys, so the number of
+        // its lost writes is unknown. The metric counts one lost write for the whole slot.
         if (!store.evictsAnyKey) this.droppedTotal++
         this.log.addSlot(slot, hybrid.last)
         this.#evictAll(slot, (entry) => store.isEvictable(entry))
@@ -308,8 +329,9 @@ export class Conflicts {
     const found = this.#found
     this.log.add(key, 0, key.length, slot, hybrid.last)
     if (databaseOf(key, 0) >= DATABASES) return
-    // A lease on the key is evicted too, because the client that holds the lease may be computing a
-    // value from data that is older than the lost write.
+    // If a client holds a lease on the key (the right to compute its value), the lease is evicted
+    // too. That client may be computing the value from data that is older than the deposed
+    // primary's lost write.
     const lease = store.mayHaveLeases(slot) ? leaseKey(key) : null
     if (lease !== null && store.peek(lease, 0, lease.length, found, slot)) this.#parts.evict(found.copy(false), slot)
     const isLive = store.peek(key, 0, key.length, found, slot) && found.isLive(hybrid.physicalMs())
@@ -339,8 +361,8 @@ export class Conflicts {
 const ALL_KEYS = 0xffff
 
 /**
- * Each part is encoded as: u16 slot | u48 stamp time of the fork | u16 number of keys | the keys,
- * each after its length.
+ * Encodes the conflicting keys of several slots. Each slot is written as: u16 slot | u48 time at
+ * which the two primaries diverged | u16 number of keys | the keys, each after its length.
  */
 function encodeParts(parts: readonly Part[]): Buffer {
   const writer = new ByteWriter(1024)

@@ -1,7 +1,7 @@
 /**
- * Write log: the keys of the latest writes of this member as a primary, with their stamps. It has
- * no values. A deposed primary reports the keys of its acknowledged writes to the new owner
- * (`conflicts.ts`).
+ * The write log records the keys that this member has recently written as a primary, with their
+ * timestamps but without their values. If this member is deposed, it uses the log to report the
+ * keys of its acknowledged writes to the slot's new primary (`conflicts.ts`).
  *
  * The log is a queue of chunks. When the oldest chunk is removed, its keys are forgotten. The log
  * then remembers only the time of that chunk's last write to each slot.
@@ -21,7 +21,7 @@ const UNACKNOWLEDGED = 0x8000
 
 interface Chunk {
   readonly records: ByteWriter
-  /** The stamp time of the latest write in the chunk. */
+  /** The timestamp of the latest write in the chunk, in ms. */
   lastStampMs: number
 }
 
@@ -38,8 +38,8 @@ export class WriteLog {
   #spare: ByteWriter | null = null
   #isWithholding = false
   /**
-   * Two stamp times for each slot: the time of the last acknowledged write, and the time of the
-   * last write whose key is no longer in the log.
+   * Two timestamps in ms for each slot. The first is that of the slot's last acknowledged write.
+   * The second is that of the last write whose key the log no longer contains.
    */
   readonly #writtenStampMs = new Float64Array(SLOT_COUNT)
   readonly #unlistedStampMs = new Float64Array(SLOT_COUNT)
@@ -63,7 +63,10 @@ export class WriteLog {
     if (!this.#isWithholding && stamp.ms > this.writtenStampMs(slot)) this.#writtenStampMs[slot] = stamp.ms
   }
 
-  /** Logs a write of unknown keys, so that every key of the slot counts as written. */
+  /**
+   * Logs a write to the slot whose keys are unknown. From then on, the log treats every key of the
+   * slot as written at that time.
+   */
   addSlot(slot: number, { ms }: Stamp): void {
     this.#writtenStampMs[slot] = this.#unlistedStampMs[slot] = Math.max(ms, this.writtenStampMs(slot))
   }
@@ -94,14 +97,17 @@ export class WriteLog {
     }
   }
 
-  /** The stamp time of the last acknowledged write to the slot, or 0. */
+  /**
+   * Returns the timestamp of the last acknowledged write to the slot, in ms, or 0 if there is none.
+   */
   writtenStampMs(slot: number): number {
     return this.#writtenStampMs[slot] as number
   }
 
   /**
-   * Returns, for each slot in `since`, the keys that were written at the given stamp or later. The
-   * cost is linear in the number of writes since the earliest stamp.
+   * Returns the keys that were written recently, by slot. `since` maps each slot of interest to the
+   * timestamp from which on its writes are wanted. The cost is linear in the number of writes since
+   * the earliest of these timestamps.
    */
   keysSince(
     since: ReadonlyMap<number, Stamp>,
@@ -128,7 +134,7 @@ export class WriteLog {
     return written
   }
 
-  /** Frees the chunks whose writes are all older than the stamp time `ms`. */
+  /** Frees the chunks of the log in which all writes have a timestamp before `ms`. */
   trim(ms: number): void {
     while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastStampMs < ms) this.#removeOldest()
   }
@@ -156,8 +162,9 @@ export class WriteLog {
       const slot = reader.u16() % UNACKNOWLEDGED
       const ms = reader.u48()
       this.#unlistedStampMs[slot] = Math.max(this.#unlistedStampMs[slot] as number, ms)
-      // An unacknowledged write also advances the slot's time of the last acknowledged write. It
-      // may be acknowledged later, when the log no longer has a record to update.
+      // Every record that is dropped from the log is treated as an acknowledged write, even if it
+      // is not one yet. Its acknowledgement may still come, and there would then be no record left
+      // to update.
       this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), ms)
       // Skip the counter of the stamp, then the key.
       reader.skip(2)

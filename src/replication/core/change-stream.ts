@@ -2,11 +2,12 @@
  * Change stream: reports the changes of all keys of the cluster to listeners of this member, for
  * example for clients that keep copies of values or wait for a key.
  *
- * The primary of a key reports each change once, without the value: to its own listeners at once,
- * and to the members that observe it in a frame of their replication streams. A member with
- * listeners observes all others. Its acknowledgements say so, and a primary that has read such an
- * acknowledgement confirms in each message that the stream contains all changes. So no separate
- * subscription has to be sent when a member joins or a connection breaks.
+ * The primary of a key reports each change once, without the value. It tells its own listeners
+ * directly, and other members through its replication streams to them. A member that has listeners
+ * asks all primaries for their changes (it observes them), by setting a flag in its stream
+ * acknowledgements. A primary that has seen the flag confirms in each message that the stream
+ * contains all its changes. So no separate subscription has to be sent when a member joins or a
+ * connection breaks.
  *
  * Changes can be missed if a stream has lost messages, if the owner of a slot has changed, or if a
  * primary has not confirmed its changes of the last `GAP_MS`. The listeners' `reset` is then called
@@ -42,13 +43,14 @@ export interface ChangeStreamParts {
   readonly clock: Clock
   readonly table: Pick<SlotTable, 'owners' | 'ownerVersion'>
   /**
-   * Returns the time up to which this member has received all key changes from the primary `owner`,
-   * in monotonic ms. Returns `-Infinity` if that primary does not report its changes.
+   * Returns the time up to which this member has received all key changes from the given primary,
+   * in monotonic ms. Returns `-Infinity` if that primary does not report its key changes to this
+   * member.
    */
   readonly changesUntilMs: (owner: PeerIdentity) => number
   /**
-   * Sends an acknowledgement in every incoming stream, which tells the primaries whether this
-   * member observes them.
+   * Sends an acknowledgement to every primary that streams to this member. Each acknowledgement has
+   * a flag that tells the primary whether this member wants its key changes.
    */
   readonly acknowledge: () => void
 }
@@ -62,8 +64,9 @@ export class ChangeStream {
   readonly #parts: ChangeStreamParts
   readonly #listeners = new Set<ChangeListener>()
   /**
-   * Listeners that were just added and get no changes yet. They become active when all primaries
-   * report their changes to this member, or after `GAP_MS` at the latest.
+   * Listeners that were just added and do not get key changes yet. They are activated as soon as
+   * every primary has confirmed that it reports its changes to this member, or after `GAP_MS` at
+   * the latest.
    */
   #waiting: Waiting[] = []
   /** The streams to the members that have asked for this member's key changes. */
@@ -92,15 +95,15 @@ export class ChangeStream {
   }
 
   /**
-   * Adds a listener for key changes, and calls `ready` when the reports begin. They begin at once
-   * if this member is alone or already observes the others, and within `GAP_MS` otherwise. Returns
-   * a function that removes the listener.
+   * Adds a listener for the key changes of the whole cluster, and calls `ready` when the listener
+   * starts to get them. That happens at once if this member is alone or already receives the other
+   * members' changes, and otherwise within `GAP_MS`. Returns a function that removes the listener.
    */
   observe(listener: ChangeListener, ready: () => void): () => void {
     const nowMs = this.#parts.clock.now()
     if (!this.observes) {
-      // The time is rounded down, because it is compared with times that the primaries echo back in
-      // whole milliseconds.
+      // The time is rounded down, because it is later compared with times that this member has sent
+      // to the primaries and received back, and those travel as whole milliseconds.
       this.#sinceMs = Math.floor(nowMs)
       this.#parts.acknowledge()
     }
@@ -119,8 +122,8 @@ export class ChangeStream {
   }
 
   /**
-   * Reports a changed key of this member to all observers and listeners. Call this only if
-   * `isObserved`.
+   * Reports the change of a key to the local listeners, and to the other members that have asked
+   * for this member's key changes. Call this only if `isObserved` is true.
    */
   report(entry: Entry, event: number): void {
     for (const observer of this.#observers) observer.writeChange(entry, event)
@@ -128,17 +131,20 @@ export class ChangeStream {
   }
 
   /**
-   * Tells observers and listeners that an invalidation rule has hidden keys of this member. Every
-   * member does so when it applies the rule. One report for the cluster would not be enough: a
-   * client could read a key again from a primary that does not have the rule yet, and keep the old
-   * value.
+   * Reports that a flush or a prefix invalidation has been applied on this member. The report goes
+   * to the local listeners, and to the members that have asked for this member's key changes. Every
+   * member sends its own report. With only one report for the cluster, a client could re-read a key
+   * from a primary that has not applied the invalidation yet, and then keep the old value.
    */
   reportInvalidation(rule: InvalidationRule): void {
     if (rule.scope === 'database') this.reportReset()
     else this.report(new Entry().setKey(rule.prefix), EventCode.Invalidated)
   }
 
-  /** Tells all observers and listeners that any key of this member may have changed. */
+  /**
+   * Reports that any key of this member may have changed. The report goes to the local listeners,
+   * and to the members that have asked for this member's key changes.
+   */
   reportReset(): void {
     for (const observer of this.#observers) observer.writeChange(null, 0)
     this.reset()
@@ -153,7 +159,10 @@ export class ChangeStream {
     else if (this.#listeners.size > 0) this.#notify(buffer, start, end, event, origin)
   }
 
-  /** Tells the listeners that changes may have been missed, at most once in each turn. */
+  /**
+   * Tells the local listeners that they may have missed key changes. Several calls in one turn of
+   * the event loop cause only one notification.
+   */
   reset(): void {
     this.#resetMs = this.#parts.clock.now()
     if (this.#listeners.size > 0) this.#resetSoon()
@@ -199,7 +208,8 @@ export class ChangeStream {
 
   #notify(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
     const database = databaseOf(buffer, start)
-    // Higher database numbers are for internal entries, such as leases, which no client sees.
+    // Database numbers from `DATABASES` upwards hold internal entries, such as leases. Clients
+    // cannot see these entries, so their changes are not reported.
     if (database >= DATABASES) return
     const key = buffer.toString('latin1', buffer[start] === 0 ? start + PREFIX_BYTES : start, end)
     if (event === EventCode.Invalidated) {

@@ -35,14 +35,17 @@ export interface Members {
   /** Whether this member runs alone outside Kubernetes, and may still be told to join a cluster. */
   isStandalone(): boolean
   /**
-   * The voters for the majority lease: all members that are expected or may be running, including
-   * this one.
+   * Returns the members that vote on a primary's majority lease. These are all members that
+   * discovery expects or that may be running, including the local member.
    */
   voters(): ListedVoters
 }
 
 export interface ListedVoters {
-  /** By name of a voter: whether a process with this name may be running and own slots. */
+  /**
+   * For each voting member, by name: whether a process of that member may be running and be primary
+   * of slots.
+   */
   readonly mayRun: ReadonlyMap<string, boolean>
   /** Whether discovery has responded. Until then, the list may lack any number of voters. */
   readonly isLoaded: boolean
@@ -55,27 +58,36 @@ export interface ReplicationOptions {
   readonly logger: Logger
   readonly store: SlotStore
   readonly calls: PeerCalls
-  /** Like `calls`, but through a third member if the direct connection is broken. */
+  /**
+   * Sends requests to other members, and relays them through a third member if the direct
+   * connection is broken.
+   */
   readonly relayedCalls: Pick<PeerCalls, 'call'>
   readonly members: Members
   /** The option `--partition`. With `refuse`, a primary needs a majority lease to write. */
   readonly partition: 'serve' | 'refuse'
   /**
-   * Whether this member may start a failover. False until it has met another member, unless no
-   * other member is expected.
+   * Whether this member may start a failover. A starting member may not do so until it has joined
+   * the cluster, or has concluded that it may start alone.
    */
   readonly mayStartFailover: () => boolean
-  /** How long a slot that never had an owner waits for expected members, in ms. */
+  /**
+   * How long this member waits for the other members that discovery expects, in ms, before it takes
+   * a slot that has never had a primary.
+   */
   readonly startWaitMs: number
   /** Whether this member can stream to most live members. */
   readonly reach: { readonly reachesMost: boolean }
-  /** Called once after a series of route changes, so that waiting requests are tried again. */
+  /**
+   * Called when the primaries of slots may have changed, so that waiting requests are tried again.
+   * Several changes in a row cause only one call.
+   */
   readonly routesChanged: () => void
   /** Called when this replica removes an entry, or a tombstone, that its primary has removed. */
   readonly replicaDropped: (entry: Entry) => void
   /**
-   * Called when a key is missing on this member because of a conflict: a deposed primary had
-   * written the key, so it was evicted.
+   * Called when a key is missing on this member as the result of a split brain. A deposed primary
+   * had also written the key, so the key was evicted.
    */
   readonly conflicted: (entry: Entry) => void
   /** Called when this member's routing table has a new version, which gossip must announce. */
@@ -88,17 +100,21 @@ export interface Context extends ReplicationOptions {
   readonly changes: ChangeStream
   readonly view: () => ClusterView
   /**
-   * Whether this member gives away its slots and accepts none, because it is stopping or cannot
-   * stream to most members.
+   * Whether this member is handing its slots to other members and accepts no new ones. It does so
+   * when it is stopping, and when its streams do not reach most members.
    */
   readonly leaving: () => boolean
   /**
-   * Whether this member must not act as a primary (`fence.ts`). Every event handler must check
-   * this, because its event may be the first one after a pause of the process.
+   * Whether this member must not act as a primary, because its slots may have been taken over
+   * (`fence.ts`). Every event handler must check this itself, because the process may just have
+   * resumed from a pause that no other code has noticed yet.
    */
   readonly isFenced: () => boolean
-  /** Whether an absent member may still have copies, in its memory or on its volume. */
+  /** Whether any absent member may still have copies of slots, in its memory or on its disk. */
   readonly mayCopiesReturn: () => boolean
-  /** Calls `routesChanged` at the end of the turn. */
+  /**
+   * Schedules a call of `routesChanged` for the end of this turn of the event loop, so that waiting
+   * requests are tried again.
+   */
   readonly routesChangedSoon: () => void
 }

@@ -3,9 +3,10 @@
  * selects. Each turn of the event loop does a limited amount of this work. Many slots may have to
  * be emptied at once, and the slot of an unsharded database can have millions of entries.
  *
- * Until a discard has finished, the copy still has obsolete entries. So it receives no snapshot,
- * equals no other copy, and is neither transferred nor taken over. A discard keeps the entries that
- * are newer than anything the slot had when the discard began.
+ * Until a discard has finished, the copy still has obsolete entries. So the copy accepts no
+ * snapshot, is treated as different from its primary's copy, and is not used for a slot transfer or
+ * a failover. A discard keeps the entries that are newer than anything the slot had when the
+ * discard began.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -27,7 +28,10 @@ export interface Selection {
 interface Discard {
   /** Selects the entries to remove. If `null`, all entries of the slot are removed in one step. */
   readonly selection: Selection | null
-  /** Entries with a higher stamp were written after the discard began, and are kept. */
+  /**
+   * The newest timestamp that the removal covers. Entries with a later timestamp were written after
+   * the removal began, and are kept.
+   */
   readonly until: Stamp
   position: number | null
 }
@@ -52,14 +56,15 @@ export class Discards {
   }
 
   /**
-   * Begins to remove the selected entries of the slot, or all of them. Without a selection, the
-   * caller must call `finish` before it stores another entry in the slot.
+   * Begins to remove entries of the slot in the background: those that `selection` selects, or all
+   * of them if it is `null`. When all entries are removed, the caller must call `finish` before it
+   * stores another entry in the slot.
    */
   begin(slot: number, selection: Selection | null = null): void {
     const entries = this.#store.slotEntries(slot)
-    // The removal is written to the log on disk even if the slot is empty in memory. The disk may
-    // still have expired entries, and after a restart their higher versions would hide the entries
-    // of the slot's next copy.
+    // The removal of the slot's entries is logged to disk even if the slot is empty in memory,
+    // because the disk may still have expired entries. After a restart, those entries would be
+    // loaded again, and could hide later entries of the slot that have lower versions.
     if (selection === null) this.#store.log?.slotDropped(slot)
     if (entries === 0) return
     const { ms, counter } = this.#store.highestStamp

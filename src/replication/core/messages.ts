@@ -12,8 +12,8 @@ import { compareStamps, type Stamp } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 
 /**
- * The routing table of a member: the slots that it has in sync (`complete`), and those that it is
- * primary of, by term.
+ * The routing table that a member publishes. It lists the slots of which the member has an in-sync
+ * copy (`complete`), and the slots of which it is primary, grouped by term.
  */
 export interface RoutingTableMessage {
   readonly version: number
@@ -76,15 +76,19 @@ export function decodeSlotSet(body: Buffer): SlotSet {
 }
 
 /**
- * Describes a member's copy of a slot. Every entry in the copy is one that the primary of `term`
- * had at the stamp `position`.
+ * Describes a member's copy of a slot. The copy comes from the primary that `term` names, and
+ * reflects that primary's writes up to the timestamp `position`. It may lack entries, but it has
+ * none that the primary did not have at that time.
  */
 export interface Copy {
   readonly term: Term
   readonly position: Stamp
   /** Whether the copy has all entries that the primary had at `position`. */
   readonly isComplete: boolean
-  /** Whether the copy was loaded from disk and has not followed a primary since. */
+  /**
+   * Whether the copy was loaded from disk at the start, and has not been updated by a primary
+   * since.
+   */
   readonly isRestored: boolean
 }
 
@@ -93,9 +97,9 @@ export interface SlotStatus {
   readonly term: Term | null
   readonly copy: Copy | null
   /**
-   * The latest stamp time at which the slot was in use, as far as the responding member knows. If
-   * that member knows a term for the slot, this is the current time. Otherwise it is the last time
-   * recorded in the member's data directory, or 0.
+   * The latest time at which the slot is known to have had a primary, in ms of the hybrid logical
+   * clock. If the responding member knows a term for the slot, this is the current time. Otherwise
+   * it is the last such time in the member's data directory, or 0.
    */
   readonly seenStampMs: number
 }
@@ -111,8 +115,8 @@ interface StatusGroup {
 }
 
 export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus): Buffer {
-  // Slots with equal statuses are encoded together. The groups are looked up by term, because most
-  // slots of a term have the same status.
+  // Slots with equal statuses are encoded together as one group. The groups are indexed by term to
+  // find a slot's group quickly, because most slots of one term have the same status.
   const byTerm = new Map<Term | null, StatusGroup[]>()
   for (const slot of slots) {
     const status = statusOf(slot)
@@ -146,8 +150,9 @@ function isSameStatus({ term, copy, seenStampMs }: SlotStatus, other: SlotStatus
 }
 
 /**
- * One member's response to a `SlotStatus` call. Slots share their status objects, because a
- * failover keeps the responses of all members in memory.
+ * One member's response to a `SlotStatus` call: its term and its copy for each requested slot.
+ * Slots with equal statuses share one object. That saves memory, because a failover keeps the
+ * responses of all members.
  */
 export class SlotStatuses {
   /** The distinct statuses in the response. */

@@ -19,8 +19,9 @@ export interface PeerLink {
   readonly peer: PeerIdentity
   /**
    * Queues a message for sending. `headroom` is the number of unused bytes before the message in
-   * its underlying buffer. If they suffice for the transport's header, the message is sent without
-   * a copy, and must not change until the peer has acknowledged it.
+   * its underlying buffer. If the transport's header fits into these bytes, the message is sent
+   * without being copied. The caller must then leave the buffer unchanged until the peer has
+   * acknowledged the message.
    */
   send(message: Buffer, headroom?: number): void
   /** Closes the connection. The `closed` event follows in a later turn of the event loop. */

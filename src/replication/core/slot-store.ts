@@ -72,8 +72,9 @@ export interface SlotStore {
 
 /**
  * Returns the digest (checksum) of a slot's entries, or `null` if computing it would block the
- * event loop for too long. That is the case for a slot with many entries while the store is still
- * removing invalidated entries, because the whole slot must then be read to leave those out.
+ * event loop for too long. The digest is normally cheap. But while the store still holds
+ * invalidated entries, the whole slot must be scanned to leave them out, which takes too long for a
+ * large slot.
  */
 export function digestOf(store: SlotStore, slot: number): ReturnType<SlotStore['slotDigest']> | null {
   return store.hasHiddenEntries && store.slotEntries(slot) > SLOT_ENTRIES_PER_TURN ? null : store.slotDigest(slot)

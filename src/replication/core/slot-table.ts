@@ -3,8 +3,8 @@
  *
  * For each slot, the table has the highest known term, the role of this member, and the state of
  * its copy. A copy has the term of the primary that it last followed, and only entries of that
- * primary. A copy is complete if it has all entries of that primary, and in sync while that primary
- * also owns the slot and is not silent.
+ * primary. A copy is complete if it has all entries of that primary. A complete copy is also in
+ * sync, as long as that primary still owns the slot and keeps sending messages.
  *
  * `ROLE_CHANGES` lists the legal changes of role. Any other change fails an assertion.
  */
@@ -47,7 +47,8 @@ export interface SlotTableEvents {
   routesChanged(): void
   /**
    * Called when the routing table that this member publishes has changed. `primaries` is true if
-   * the slots or terms of this member as a primary have changed too.
+   * the change concerns the slots that this member is primary of, or their terms. It is false if
+   * only the list of in-sync copies has changed.
    */
   publicationChanged(primaries: boolean): void
   /**
@@ -55,18 +56,28 @@ export interface SlotTableEvents {
    * already stopped executing requests for the slot.
    */
   onDeposed(slot: number, before: Term, by: Term): void
-  /** Called when the slot gets a term of another history, before this member's role changes. */
+  /**
+   * Called when this member learns of a failover of the slot: the new term `by` belongs to a
+   * different history of writes than the term `before`. The call comes before this member's role
+   * changes.
+   */
   onHistoryChanged(slot: number, before: Term, by: Term): void
 }
 
-/** One process of a member, and the slots that it owns according to their highest known terms. */
+/**
+ * One process of a member, and the slots of which it is primary according to the highest terms that
+ * the local member knows.
+ */
 export interface SlotOwner {
   readonly name: string
   readonly generation: number
   readonly slots: SlotSet
 }
 
-/** The events that `SlotTable.batch` has deferred until its end. */
+/**
+ * The change notifications that are held back while `SlotTable.batch` runs, and are emitted when it
+ * ends.
+ */
 interface PendingEvents {
   routes: boolean
   publication: boolean
@@ -82,15 +93,15 @@ export class SlotTable {
    */
   readonly lockedSlots = new SlotSet()
   /**
-   * The slots whose copy was loaded from disk and has not followed a primary yet. Must not be
-   * modified.
+   * The slots whose copy on this member was loaded from disk and has not been updated by a primary
+   * since. Callers must not modify the set.
    */
   readonly restored = new SlotSet()
   /** The slots of which this member has a complete copy. Must not be modified. */
   readonly completeCopies = new SlotSet()
   /**
-   * The slots whose copy has changed its term or completeness. `Volume` removes a slot from this
-   * set when it has recorded the change on disk.
+   * The slots whose copy has changed its term or completeness since that state was last recorded on
+   * disk. `Volume` removes a slot from this set when it has recorded the change.
    */
   readonly changedCopies = new SlotSet()
   readonly #events: SlotTableEvents
@@ -100,7 +111,8 @@ export class SlotTable {
   readonly #roles = new Uint8Array(SLOT_COUNT)
   readonly #hasCopy = new Uint8Array(SLOT_COUNT)
   /**
-   * The slots of each owner. Derived from `#terms` and kept up to date, because requests read it.
+   * Each primary with its slots. This index is derived from the slots' terms, and is updated with
+   * every change, because requests read it.
    */
   #owners: SlotOwner[] = []
   /** Slots without a known term. Must not be modified. */
@@ -124,8 +136,9 @@ export class SlotTable {
   }
 
   /**
-   * Runs the function `change`. The events for changed routes and for a changed routing table are
-   * held back meanwhile, and each is emitted at most once afterwards.
+   * Runs the function `change`, which may modify many slots, and holds back the change
+   * notifications until it returns. The events `routesChanged` and `publicationChanged` are then
+   * emitted at most once each.
    */
   batch(change: () => void): void {
     const before = this.#pending
@@ -159,8 +172,9 @@ export class SlotTable {
   }
 
   /**
-   * Returns the first slot after `from` that differs from it in `hasCopy` or `copyTerm`, or `to` if
-   * there is none before `to`.
+   * Returns the end of the range of slots whose copies are in the same state as that of slot
+   * `from`: they agree in whether a copy exists, and in its term. The end is exclusive, and at most
+   * `to`.
    */
   copyRangeEnd(from: number, to: number): number {
     return sameUntil(this.#copyTerms, from, sameNumberUntil(this.#hasCopy, from, to))
@@ -171,7 +185,10 @@ export class SlotTable {
     return this.#terms[slot] ?? assert.fail(`slot ${slot} has no term`)
   }
 
-  /** All processes that own slots or are about to, as far as known. Some may have ended. */
+  /**
+   * Returns all processes that are primary of some slot, or are about to be, as far as this member
+   * knows. Some of these processes may have ended.
+   */
   owners(): readonly SlotOwner[] {
     return this.#owners
   }
@@ -210,8 +227,8 @@ export class SlotTable {
   }
 
   /**
-   * When the slot last had a failover, which gave it a term of another history, in monotonic ms.
-   * `-Infinity` if it had none. Writes before that time may be lost.
+   * Returns when this member last learned of a failover of the slot, in monotonic ms, or
+   * `-Infinity` if it knows of none. The failover may have lost writes from before that time.
    */
   failedOverMs(slot: number): number {
     return this.#failedOverMs[slot] as number
@@ -226,16 +243,18 @@ export class SlotTable {
   }
 
   /**
-   * Whether this member has a copy of the slot. True from the slot's first stream or entry until
-   * the copy is deleted.
+   * Whether this member has a copy of the slot, even an empty or partial one. A copy exists from
+   * the moment that the slot is first streamed to this member or gets an entry, until the copy is
+   * deleted.
    */
   hasCopy(slot: number): boolean {
     return this.#hasCopy[slot] === 1
   }
 
   /**
-   * The term of the primary that the copy last followed. `null` without a copy, and for entries
-   * from damaged files, whose origin is unknown.
+   * Returns the term of the primary that last updated this member's copy of the slot. Returns
+   * `null` if there is no copy, or if the copy was loaded from damaged files, so that its origin is
+   * unknown.
    */
   copyTerm(slot: number): Term | null {
     return this.#copyTerms[slot] ?? null
@@ -251,7 +270,8 @@ export class SlotTable {
   }
 
   /**
-   * Records that the copy follows the primary of `term` from now on. Its completeness is unchanged.
+   * Records that the primary of `term` updates this member's copy of the slot from now on. The copy
+   * stays complete or partial, as it was.
    */
   copyFollows(slot: number, term: Term): void {
     this.#setCopy(slot, term, this.isCopyComplete(slot))
@@ -271,14 +291,17 @@ export class SlotTable {
   }
 
   /**
-   * Learns that a member owns the slot under `term`. Returns true if `term` replaces the known one.
+   * Handles the news that a member is primary of the slot under `term`. Returns true if `term`
+   * replaces the term that was known so far.
    *
-   * If both terms belong to the same process, the later term wins, because the process has given up
-   * the earlier one. Otherwise the higher term wins. There are two exceptions if exactly one of the
-   * two owners is gone. First, a later term of the live owner wins even with a lower rank, so that
-   * the slot can be taken over. Second, a term of the gone owner replaces the known term only if it
-   * is both higher and later, and this member is the primary. This member is then deposed, because
-   * other members have writes that it lacks.
+   * Normally the higher term wins. If both terms belong to the same process, the later term wins,
+   * because the process has given up the earlier one.
+   *
+   * Two special rules apply if one of the two primaries has ended and the other is live. A later
+   * term of the live primary wins even if its rank is lower, so that the slot can be taken over. A
+   * term of the ended primary replaces the known term only if it is both higher and later, and the
+   * local member is the current primary. The local member is then deposed, because other members
+   * have writes that it lacks.
    */
   adopt(slot: number, term: Term): boolean {
     const known = this.term(slot)
@@ -396,7 +419,8 @@ export class SlotTable {
 
   #ownerOf({ name, generation }: Term): SlotOwner {
     for (const owner of this.#owners) if (owner.name === name && owner.generation === generation) return owner
-    // Remove processes that own nothing any more.
+    // Before a new primary is added to the list, the processes that no longer own any slot are
+    // removed.
     this.#owners = this.#owners.filter(({ slots }) => slots.size > 0)
     const owner = { name, generation, slots: new SlotSet() }
     this.#owners.push(owner)

@@ -1,10 +1,11 @@
 /**
- * Volume: records on disk what each copy is: its term, its position, and whether it is complete.
- * After a restart, the copies take part in a failover like any others (`ownership/failover.ts`).
+ * Volume: records the state of each of this member's slot copies on disk. The state consists of the
+ * copy's term, its replication position, and whether it is complete. After a restart, the copies
+ * take part in a failover like any others (`ownership/failover.ts`).
  *
- * A change of a copy is written to the log in the same batch as its entries. Positions are recorded
- * every few seconds and at a stop. After a crash, the position of a copy is derived from the newest
- * entry that its replication stream had delivered.
+ * A change of a copy's state is written to the log on disk in the same batch as the copy's entries.
+ * Positions are recorded every few seconds and at a stop. After a crash, the position of a copy is
+ * derived from the newest entry that its replication stream had delivered.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -18,8 +19,8 @@ export class Volume {
   readonly #context: Context
   readonly #streams: SlotStreams
   /**
-   * The latest stamp time at which the previous process of this member saw its slots in use, as
-   * recorded on disk.
+   * The latest time at which the previous process of this member knew its slots to have a primary,
+   * as recorded on disk. In ms of the hybrid logical clock.
    */
   #restoredSeenStampMs = 0
   #recordedMs = 0
@@ -29,12 +30,18 @@ export class Volume {
     this.#streams = streams
   }
 
-  /** The latest stamp time at which this member knows that the slot was in use, or 0. */
+  /**
+   * Returns the latest time at which the slot is known to have had a primary, in ms of the hybrid
+   * logical clock, or 0. A failover uses it to judge whether a copy from disk is outdated.
+   */
   seenStampMs(slot: number): number {
     return this.#context.table.term(slot) === null ? this.#restoredSeenStampMs : this.#context.hybrid.stampMs()
   }
 
-  /** Registers the copies that the store has loaded from disk. An empty copy counts too. */
+  /**
+   * Enters the copies of slots that the store has loaded from disk into the slot table. A copy is
+   * entered even if it has no entries.
+   */
   restore(): void {
     const { hybrid, store, table } = this.#context
     const { log } = store
@@ -53,9 +60,9 @@ export class Volume {
     for (const slot of byCopy.get(null) ?? []) if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
     for (const [copy, slots] of byCopy) {
       if (copy === null) continue
-      // All these slots were updated by the same replication stream, and the log on disk keeps the
-      // order of that stream. So the newest entry in any of the slots shows how far all of them had
-      // got.
+      // The copies of these slots were all updated by one replication stream, and the log on disk
+      // keeps the order of that stream. So all of the copies are up to date as of the newest entry
+      // in any of them.
       const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
       const position = newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }
       hybrid.observe(position)
@@ -69,8 +76,8 @@ export class Volume {
   }
 
   /**
-   * Records the positions of all copies if `RECORD_COPIES_MS` has passed. Called once a second.
-   * O(slots).
+   * Records the replication position of every slot copy on disk, at most once in
+   * `RECORD_COPIES_MS`. Called once a second. O(slots).
    */
   review(nowMs: number): void {
     if (nowMs - this.#recordedMs < RECORD_COPIES_MS) return
@@ -79,9 +86,10 @@ export class Volume {
   }
 
   /**
-   * Records the state of the copies on disk at a planned stop. If other members keep running, they
-   * will accept writes that these copies lack. The slots are then recorded as in use until some
-   * time after the stop, so that the copies count as outdated after a restart.
+   * Records the state of the slot copies on disk at a planned stop. If other members keep running,
+   * they will accept writes that these copies lack. In that case, the record claims that the slots
+   * were still being written some time after the stop. After a restart, the copies then count as
+   * outdated.
    */
   onLeft(): void {
     const { hybrid, self, view } = this.#context

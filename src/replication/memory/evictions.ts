@@ -2,7 +2,8 @@
  * Evictions: how a primary frees memory in the copies of its slots.
  *
  * Only the primary removes entries, and each removal travels in the stream, so all copies stay
- * equal. There are two occasions, like background and direct reclaim in Linux:
+ * equal. A primary evicts for its replicas in two situations, which resemble background and direct
+ * reclaim in Linux:
  *
  * - A member that is nearly full requests an eviction (`memory-pressure.ts`).
  * - A write would not fit into a replica, because writes arrive faster than the replica can request
@@ -33,7 +34,10 @@ export class Evictions {
   readonly #context: Pick<Context, 'hybrid' | 'store'>
   /** The pending requests for evictions, by the set of slots to evict from. */
   readonly #requests = new Map<SlotSet, Request>()
-  /** The replicas that have not yet acknowledged the evictions for their last request. */
+  /**
+   * The replicas whose last request for evictions is still being served. A replica stays in this
+   * set until it has acknowledged the evictions.
+   */
   readonly #serving = new Set<ReplicationSender>()
   readonly #replaced = new Entry()
   readonly #continueSoon: () => void
@@ -55,8 +59,8 @@ export class Evictions {
       leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
     const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
-    // A write that does not make its entry larger is always admitted. It may add an expiry time,
-    // but the store has memory in reserve for that.
+    // A write that does not make its entry larger is always admitted. Such a write may still add an
+    // expiry time to the entry, but the store reserves memory for expiry times.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
     if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
@@ -73,18 +77,18 @@ export class Evictions {
   }
 
   /**
-   * Frees memory in the replicas ahead of a large write of `bytes`, so that `admit` does not have
-   * to do all evictions in one turn of the event loop. Evicts at most `steps` entries, and returns
-   * false if more must be evicted.
+   * Evicts entries to make space in the replicas for a large write of `bytes` that is about to
+   * come. Calling this repeatedly spreads the evictions over several turns of the event loop. Each
+   * call evicts at most `steps` entries, and returns false if more must be evicted.
    */
   prepare(bytes: number, replicas: readonly ReplicationSender[], steps: number): boolean {
     const { hybrid, store } = this.#context
     if (bytes > this.roomBytes(replicas)) return true
     let left = steps
     for (const replica of replicas) {
-      // A replica that is over its limit has negative free memory. If it is over by more than the
-      // size of this write, nothing is evicted here, because the replica asks all its primaries to
-      // share those evictions.
+      // A replica that is over its memory limit has negative `freeBytes`. If it is over the limit
+      // by more than the size of this write, nothing is evicted here. Such a replica asks all its
+      // primaries for evictions, so that this primary does not lose all the entries alone.
       while (Math.abs(replica.freeBytes) < bytes && store.evict(replica.slots, hybrid.physicalMs()) > 0)
         if (--left === 0) return false
     }
@@ -92,8 +96,9 @@ export class Evictions {
   }
 
   /**
-   * How many more bytes the fullest copy could store if all its evictable entries were evicted.
-   * This member and the replicas are considered. Returns `Infinity` if there are no replicas.
+   * Returns how many more bytes would fit into every copy of a slot, if all evictable entries were
+   * evicted. That is the minimum over this member and the given replicas. Returns `Infinity` if
+   * there are no replicas.
    */
   roomBytes(replicas: readonly ReplicationSender[]): number {
     if (replicas.length === 0) return Number.POSITIVE_INFINITY

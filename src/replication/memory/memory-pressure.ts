@@ -2,18 +2,19 @@
  * Memory pressure: keeps a member within its memory limit. The member cannot simply evict from the
  * copies that it keeps as a replica, because only the primary of a slot may evict.
  *
- * A member keeps some memory free for writes that are on their way, called the headroom. When
- * writes have used a part of it, the member samples victims among all its entries, and asks their
- * primaries to evict. So the primaries with the coldest entries free the most memory. Snapshots may
- * fill the headroom without an eviction: a restarted member must hold the same entries as before.
+ * A member keeps some memory free (the headroom) for writes that are on their way. When writes have
+ * used a part of the headroom, the member samples candidates for eviction among all its entries,
+ * and asks the primaries of those entries to evict. So the primaries with the coldest entries free
+ * the most memory. Snapshots may fill the headroom without an eviction: a restarted member must
+ * hold the same entries as before.
  *
  * If nothing can be evicted, the member gives up whole copies:
  *
- * - Stand-in copies, which only replace those of an absent member, are emptied when writes need
- *   their memory. They keep receiving new writes, so `ack=replica` still works. The writes that
- *   they have acknowledged are removed last.
- * - Any other copy is given up if it does not fit although the member may exceed its limit a
- *   little.
+ * - A stand-in copy is one that this member keeps only in place of an absent member. It is emptied
+ *   when writes need its memory, but it keeps receiving new writes, so `ack=replica` still works.
+ *   The writes that this member has acknowledged are removed last.
+ * - Any other copy may make the member exceed its memory limit a little. If the copy does not fit
+ *   even then, it is given up.
  */
 import { coalesced } from '../../lib/clock.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
@@ -28,29 +29,32 @@ import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { Evictions } from './evictions.ts'
 
 export class MemoryPressure {
-  /** Number of times that a copy was given up or declined for lack of memory. */
+  /**
+   * Counts how often this member has emptied its copy of a slot, or declined a snapshot, for lack
+   * of memory.
+   */
   refusedTotal = 0
   readonly #context: Context
   readonly #streams: SlotStreams
   readonly #evictions: Pick<Evictions, 'request'>
   /**
-   * The slots whose primary can free memory on this member by evicting entries. They include the
-   * slots that this member itself is primary of.
+   * The slots in which evictions can free memory on this member. These are the slots that it is
+   * primary of, and the slots whose primary it can ask to evict.
    */
   readonly #evictable = new SlotSet()
   /**
-   * The stand-in copies, kept only for an absent member. They are emptied when writes need their
-   * memory.
+   * The slots that this member replicates only in place of an absent member (stand-in copies).
+   * These copies are emptied when writes need their memory.
    */
   #yielding = new SlotSet()
   /**
-   * The stand-in copies (kept only in place of an absent member) that have received at least a part
-   * of a snapshot.
+   * The slots that this member replicates only in place of an absent member, and for which it has
+   * received at least a part of a snapshot.
    */
   readonly #filled = new SlotSet()
   /**
-   * The bytes in copies that are about to be deleted or replaced. They count as free memory, so
-   * that no live entries are evicted to make up for them.
+   * The memory used by slot copies that are about to be deleted or replaced, in bytes. It is
+   * treated as free, so that no useful entries are evicted for memory that will be freed anyway.
    */
   #obsoleteBytes = 0
   /**
@@ -71,12 +75,14 @@ export class MemoryPressure {
   }
 
   /**
-   * The state of this member's memory, which the next acknowledgement reports to a primary. O(1).
+   * Returns the figures about this member's free memory that it sends to its primaries with each
+   * acknowledgement. O(1).
    */
   get report(): MemoryReport {
     const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
-    // The memory that evictions could still free. A snapshot must wait for these evictions, and may
-    // exceed the memory limit only as far as they do not suffice.
+    // The bytes that evictions could still free. They are subtracted below from the amount by which
+    // a snapshot may exceed the memory limit, because a snapshot should wait for evictions instead
+    // of exceeding the limit.
     const evictableBytes = roomBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
@@ -110,28 +116,31 @@ export class MemoryPressure {
   admitsSnapshot(slot: number): boolean {
     const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
     if (this.#isStandIn(slot)) {
-      // A copy that only stands in for an absent member accepts a snapshot only while the memory
-      // reserve (the headroom) stays free. Otherwise the next write would need that memory, and the
-      // copy would be emptied again.
+      // This member replicates the slot only in place of an absent member. It accepts the snapshot
+      // only as long as the memory reserved for incoming writes (the headroom) stays free.
+      // Otherwise the next write would need that memory, and the copy would be emptied again.
       if (roomBytes - yieldingBytes >= headroomBytes) {
         this.#filled.add(slot)
         return true
       }
       this.#noteRefusal()
-      // The snapshots of the other stand-in copies would not fit either, so all are declined.
+      // The snapshots of the other slots that this member replicates in place of an absent member
+      // would not fit either, so all of them are declined.
       this.#streams.of(slot)?.decline(this.#yielding)
       return false
     }
-    // The snapshot continues if the store would stay within its limit plus the allowed excess after
-    // removing all evictable and obsolete entries.
+    // The snapshot is accepted if memory can be found for it. That includes the memory of all
+    // evictable entries and of copies that are about to be deleted, and a small allowance above the
+    // memory limit.
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     this.giveUp(slot)
     return false
   }
 
   /**
-   * Empties the copy of a slot because it does not fit, and declines its snapshot. With
-   * `keepsStreamed`, the copy keeps the entries written since its stream began.
+   * Empties this member's copy of a slot because it does not fit into memory, and declines the
+   * slot's snapshot. If `keepsStreamed` is true, the entries that arrived as new writes in the
+   * current replication stream are kept.
    */
   giveUp(slot: number, keepsStreamed: boolean = false): void {
     this.#noteRefusal()
@@ -141,8 +150,8 @@ export class MemoryPressure {
   }
 
   /**
-   * Starts evictions if memory is short. `hasChanged` means that slots, copies or members have
-   * changed lately, so all slots are measured again.
+   * Starts evictions if memory is short. `hasChanged` must be true if slots, copies or members have
+   * changed recently. The memory use of all slot copies is then measured again.
    */
   tick(hasChanged: boolean): void {
     const { store } = this.#context
@@ -174,7 +183,8 @@ export class MemoryPressure {
   }
 
   /**
-   * Samples victims, and asks their primaries to evict. Returns false if no memory can be freed.
+   * Samples candidates for eviction among this member's entries, and asks the primaries of their
+   * slots to evict. Returns false if no memory can be freed.
    */
   #requestEvictions(): boolean {
     const { hybrid, store, table } = this.#context
@@ -194,8 +204,9 @@ export class MemoryPressure {
   }
 
   /**
-   * If writes need the memory of stand-in copies (kept only in place of an absent member), empties
-   * some of these copies and returns true. Otherwise returns false.
+   * Frees memory for writes by emptying some of the copies that this member keeps only in place of
+   * an absent member. Returns false if writes do not need that memory, or if there are no such
+   * copies.
    */
   #yield(): boolean {
     const { discards, store, table } = this.#context
@@ -221,14 +232,17 @@ export class MemoryPressure {
   #isStandIn(slot: number): boolean {
     const { self, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // If the slot's primary is gone or leaving, this copy may be needed to take the slot over. So
-    // it is not treated as a stand-in copy, which could be emptied.
+    // If the slot's primary is gone or leaving, this member may need its copy to take the slot
+    // over. So the copy is not treated as a mere stand-in for an absent member, because stand-in
+    // copies are emptied when memory is short.
     if (primary === undefined || !view().isAvailable(primary)) return false
     return !view().isAssignedIfAllReturn(slot, self().name)
   }
 
   /**
-   * Classifies the copies as evictable, stand-in or obsolete, and sums up their memory. O(slots).
+   * Sorts the slot copies on this member into three kinds: copies in which the primary can evict,
+   * copies that only stand in for an absent member, and copies that are about to be deleted or
+   * replaced. Also adds up the memory of the last two kinds. O(slots).
    */
   #measure(): void {
     const { clock, discards, store, table, view } = this.#context

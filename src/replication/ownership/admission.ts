@@ -45,7 +45,8 @@ export class Admission {
   }
 
   /**
-   * A request waits while the slot has no known primary, or is being transferred to this member.
+   * Decides whether a request for the slot is executed here, is forwarded, or waits. It waits while
+   * the slot has no known primary, or is being transferred to this member.
    */
   decide(slot: number): 'execute' | 'wait' | 'forward' {
     if (this.executes(slot)) return 'execute'

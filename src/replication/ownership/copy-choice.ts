@@ -1,9 +1,11 @@
 /**
- * Copy choice: which copy of a slot takes over. Copies are never combined, so one of them becomes
- * the state of the slot, and all others are replaced. All functions are pure.
+ * Copy choice: decides which of the members' copies of a slot is used in a failover. Copies are
+ * never combined, so one of them becomes the state of the slot, and all others are replaced. All
+ * functions are pure.
  *
- * 1. The latest history is preferred. An earlier history is preferred instead if it has a term of a
- *    higher rank and continued in parallel, like the majority's history during a partition.
+ * 1. A history is the sequence of writes that began with one failover. Copies of the latest history
+ *    are preferred. An earlier history is preferred instead if it has a term of a higher rank and
+ *    kept receiving writes in parallel, as on the majority side of a partition.
  * 2. The copies of that history are current if they lag only a little behind the most advanced
  *    copy. Among these, complete copies come first, then those with a later position.
  * 3. If entries may be evicted, only current copies are used, because the others may have old
@@ -24,15 +26,16 @@ export interface Choice {
   /** The copies that may take over, best first. */
   readonly offers: readonly Offer[]
   /**
-   * Whether the chosen copies are up to date: they belong to the preferred history of the slot, and
-   * lack at most its last few writes.
+   * Whether the chosen copies are up to date. They then come from the line of primaries that wins
+   * the slot, and lack at most its last few writes.
    */
   readonly isCurrent: boolean
 }
 
 /**
- * Chooses the copies that may take over a slot. `known` is the highest term that any member knows,
- * and `precedes` breaks the tie between members with equal copies.
+ * Chooses the copies of a slot that a failover may use. `known` is the highest term of the slot
+ * that any member knows. If two members have equally good copies, the function `precedes` decides
+ * which member comes first.
  */
 export function chooseCopies(
   offers: readonly Offer[],
@@ -48,20 +51,21 @@ export function chooseCopies(
 }
 
 /**
- * Whether the copy should replace the history of `term`. That is so if the copy's own term has a
- * higher rank, and the copy has writes that this history lacks.
+ * Whether the copy should replace the data of the primary that holds `term`. That is so if the
+ * copy's own term has a higher rank, and the copy has writes that this primary lacks.
  */
 export function outranks(copy: Copy, term: Term): boolean {
   if (compareRanks(copy.term, term) <= 0 || sameHistory(copy.term, term)) return false
-  // The copy has additional writes if its position is clearly after the point where the history of
-  // `term` began. For a provisional history, that point is the position of the last complete copy
-  // (`baseStampMs`). A copy whose own term is provisional is no substitute for that complete copy,
-  // so it is compared with the time of the fork.
+  // The copy has writes that the primary of `term` lacks if the copy's position is clearly later
+  // than the data that this primary's history started from. That starting point is normally
+  // `baseStampMs`, which for a provisional term is the position of the last complete copy. If the
+  // copy's own term is provisional too, the copy may be just as incomplete, so it must be later
+  // than the fork itself.
   const { baseStampMs, fork } = term.history
   return copy.position.ms > (copy.term.isProvisional ? fork.ms : baseStampMs) + CURRENT_MS
 }
 
-/** Whether the copy was kept up to date until about the stamp time `ms`. */
+/** Whether the copy received its primary's writes until about the timestamp `ms`. */
 export function reaches({ isRestored, position }: Copy, ms: number): boolean {
   return position.ms >= ms - (isRestored ? CURRENT_ON_DISK_MS : CURRENT_MS)
 }

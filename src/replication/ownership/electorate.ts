@@ -1,20 +1,23 @@
 /**
- * Electorate: decides which confirmations make a quorum for the majority lease.
+ * Electorate: a primary holds the majority lease for a slot while a quorum of members (the voters)
+ * confirms that it owns the slot. This file decides which sets of confirmations are a quorum.
  *
  * A quorum is more than half of all voters, or all voters that may be running. The second rule lets
  * a single member keep writing while the cluster is scaled up to three, or while the other member
  * of a pair restarts.
  *
- * Two quorums must have a member in common, also while members hear of a change at different times:
+ * Any two quorums must have a member in common. These rules ensure that even while the set of
+ * voters changes, and members learn of the change at different times:
  *
- * - Each confirmation carries the voters of its sender. A primary counts its quorum over the union
- *   of these lists.
+ * - Each confirmation carries its sender's list of voters. A primary counts its quorum over the
+ *   union of these lists.
  * - A new voter adds to the size of the electorate at once. Its confirmations count towards a
- *   majority only after most earlier voters have listed it, and their older leases have ended.
+ *   majority only after most earlier voters have it on their lists, and the leases that they
+ *   confirmed before that have ended.
  * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
- * - A process that has just started counts as new, because it does not know what the last process
- *   with its name has promised. A quorum of all running voters is still safe, because it includes
- *   the primary that received the promise.
+ * - A process that has just started counts as a new voter, because it does not know which slots its
+ *   predecessor has confirmed to which primary. Its vote is still safe in a quorum of all running
+ *   voters, because that quorum includes any such primary.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { ListedVoters } from '../core/context.ts'
@@ -29,10 +32,13 @@ export interface Voter {
   readonly isNew: boolean
 }
 
-/** The voters as one member knows them. */
+/** One member's list of the members that vote on majority leases. */
 export interface Voters {
   readonly byName: ReadonlyMap<string, Voter>
-  /** False until discovery has responded: there may be any number of other voters. */
+  /**
+   * Whether discovery has delivered its first result. Until then, the list may lack any number of
+   * voters.
+   */
   readonly isLoaded: boolean
 }
 
@@ -45,9 +51,10 @@ export interface Vote {
 
 export class Electorate {
   /**
-   * Two times for each voter, in monotonic ms. From `countsFromMs` on, its confirmations count
-   * towards a majority. That time is infinite until most other voters know the voter. At `endsMs`
-   * the voter is forgotten. That time is infinite while the voter is on this member's own list.
+   * Two times for each voter, in monotonic ms. `countsFromMs` is when the voter's confirmations
+   * begin to count towards a majority. It is infinite until most other voters know of this voter.
+   * `endsMs` is when the voter is forgotten. It is infinite for as long as discovery or gossip
+   * lists the voter.
    */
   readonly #known = new Map<string, { countsFromMs: number; endsMs: number }>()
   readonly #name: string
@@ -60,9 +67,10 @@ export class Electorate {
   }
 
   /**
-   * Updates and returns the voters as this member knows them. `votes` are the confirmations that
-   * this member has received, each with its sender's list of voters. `votes` is `null` if this
-   * member asks for no confirmations. It then cannot tell which voters are new to the others.
+   * Updates and returns this member's list of voters for the majority lease. `votes` are the
+   * confirmations that this member has received. Each carries its sender's list of voters, which
+   * shows whether the others know a new voter yet. `votes` is `null` if this member does not use
+   * the lease, and newly listed voters then count at once.
    */
   update({ mayRun, isLoaded }: ListedVoters, votes: readonly Vote[] | null, nowMs: number): Voters {
     const known = this.#known
@@ -88,8 +96,8 @@ export class Electorate {
 }
 
 /**
- * Merges the voter lists of several members. A voter may be running, or is new, if any list says
- * so.
+ * Merges the voter lists of several members into their union. In the result, a voter has the flag
+ * `mayRun` or `isNew` if any of the lists gives it that flag.
  */
 export function allVoters(lists: readonly Voters[]): Voters {
   const byName = new Map<string, Voter>()

@@ -1,16 +1,17 @@
 /**
  * Failover: takes over slots whose owner is gone, or that never had one.
  *
- * 1. The candidate asks every live member for its term and its copy, and waits until each one has
- * responded or is gone.
+ * 1. A member that finds such a slot is a candidate. It asks every live member which term it knows
+ *    for the slot and which copy it has, and waits until each one has responded or is gone.
  *
  * 2. The member with the best copy takes over (`copy-choice.ts`), and begins a new history with
  * that copy alone. Without any copy, the preference order decides, and the slot starts empty. The
  * other candidates wait `YIELD_TO_BETTER_COPY_MS` and ask again. A candidate that does not take its
  * slots delays the next one by `CANDIDATE_TIMEOUT_MS`.
  *
- * A slot without any term is taken only when every expected member has responded, or is known not
- * to run. After `startWaitMs` the candidate continues without them, under a minority term.
+ * A slot that never had a primary is taken only when every member that discovery expects has
+ * responded, or is known not to run. After `startWaitMs`, the candidate stops waiting and takes the
+ * slot under a low-ranking (minority) term.
  *
  * A copy that was restored from disk is used only if all expected members have responded, or if a
  * majority has responded and the copy was kept up to date for as long as any of those members ran.
@@ -65,23 +66,33 @@ interface Round {
   readonly waiting: Set<string>
   readonly responses: Map<string, SlotStatuses>
   /**
-   * By slot, filled when the round ends: the copies that the other members have, and the latest
-   * stamp time at which one of them saw the slot in use.
+   * The results of querying the other members in a failover, by slot. `offers` has their copies of
+   * the slot. `seenStampMs` has the latest time at which any of them knew the slot to have a
+   * primary. Both are filled when the querying ends.
    */
   readonly offers: Map<number, Offer[]>
   readonly seenStampMs: Float64Array
-  /** Whether the round has timed out without the response of a live member. */
+  /**
+   * Whether the failover has stopped waiting for responses although a live member has not
+   * responded.
+   */
   silent: boolean
 }
 
-/** The facts about the cluster that are the same for all slots in one round of a failover. */
+/**
+ * The facts about the cluster that a failover needs and that are the same for all slots, so that
+ * they are computed only once.
+ */
 interface Circumstances {
   readonly quorum: 'most' | 'half' | 'few'
-  /** Whether an expected member may be running, but has not responded. */
+  /** Whether a member that discovery expects may be running, but has not responded. */
   readonly isAnyUnknown: boolean
-  /** Whether an expected member has not responded, including one that is known to be stopped. */
+  /**
+   * Whether any member that discovery expects has not responded, even if that member is known to be
+   * stopped.
+   */
   readonly isAnyAbsent: boolean
-  /** Whether a member that has not responded may have copies, in its memory or on disk. */
+  /** Whether a member that has not responded may have copies of slots, in its memory or on disk. */
   readonly mayReturn: boolean
   /** Whether this member runs alone, expects no other members, and has never stored an entry. */
   readonly isUnused: boolean
@@ -91,7 +102,9 @@ interface Circumstances {
 interface Takeover {
   /** The highest known term of the slot, which the takeover replaces. */
   readonly known: Term | null
-  /** The copy that the new history begins with. `null` if the slot starts empty. */
+  /**
+   * The copy of the slot with which this member starts as primary. `null` if the slot starts empty.
+   */
   readonly copy: Copy | null
   readonly hasQuorum: boolean
   readonly isProvisional: boolean
@@ -105,8 +118,9 @@ interface Takeover {
 }
 
 /**
- * Why a slot is not taken over yet. It waits for expected members (`unknown`), a majority (`few`),
- * a better candidate (`better`), or an absent member's copy of protected keys (`absent`).
+ * The reason why this member does not take a slot over yet. `unknown`: it waits for members that
+ * discovery expects. `few`: it sees only a minority of the cluster. `better`: another member is a
+ * better candidate. `absent`: an absent member may have a copy with keys that must not be lost.
  */
 type Wait = 'unknown' | 'few' | 'better' | 'absent'
 
@@ -116,19 +130,20 @@ export class Failover {
   /** By slot: since when it has had no owner, in monotonic ms. -1 while it has one. */
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /**
-   * The slots that no live member serves. Also includes the slots whose owner must be replaced,
-   * because this member's copy outranks the owner's term.
+   * The slots that need a new primary. Most have no live primary. The set also includes slots whose
+   * live primary must be replaced, because this member has a better copy under a higher-ranked
+   * term.
    */
   #withoutOwner = new SlotSet()
   /** The slots that have never had an owner, as far as this member knows. */
   #withoutTerm = new SlotSet()
   /**
-   * The slots without an owner that need a failover now. This excludes slots whose failed transfer
-   * to this member may still be reverted by the old owner.
+   * The slots for which this member attempts a failover now. A slot whose transfer to this member
+   * has failed is left out for a while, because its old primary may still take it back.
    */
   #unownedSlots = new SlotSet()
   /**
-   * The slots for which an operator has forced the failover, so that it no longer waits for absent
+   * The slots for which an operator has forced a failover. Their failover does not wait for absent
    * members.
    */
   #forced = new SlotSet()
@@ -141,19 +156,23 @@ export class Failover {
   #attempt = 0
   #notBeforeMs = 0
   /**
-   * Since when this member has been waiting for better candidates to take over some slots, in
-   * monotonic ms. `null` if the last failover round left no slot to another candidate.
+   * Since when this member has been leaving some slots to members that are better failover
+   * candidates, in monotonic ms. `null` if its last failover decision left no slot to another
+   * member.
    */
   #yieldingSinceMs: number | null = null
   #dirty = true
   failedOverTotal = 0
   /**
-   * True while this member has started alone with an empty store, and has met no other member. It
-   * then owns its slots under minority terms, which have a low rank. So if it joins a cluster
-   * before its first write, that cluster's owners keep their slots.
+   * True if this member has started alone with an empty store, and has met no other member yet.
+   * Such a member gives its terms a low rank. So if it joins an existing cluster before its first
+   * write, the primaries of that cluster keep their slots.
    */
   isUnused = false
-  /** Number of slots that waited for an absent member with a better copy in the last round. */
+  /**
+   * The number of slots whose failover was postponed at the last attempt, because an absent member
+   * may have a better copy.
+   */
   #waitingSlots = 0
 
   constructor(context: Context, parts: FailoverParts) {
@@ -164,9 +183,10 @@ export class Failover {
     context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
       const reader = new ByteReader(body)
       const [slots, orphaned] = [SlotSet.decode(reader), SlotSet.decode(reader)]
-      // The caller wants to take over these slots, and judges the copies by this response. As a
-      // voter does in Raft, this member stops acknowledging the old primary's writes, because the
-      // new primary could lack them.
+      // The caller is about to take over the slots in `orphaned`, and chooses the best copy based
+      // on this response. So this member stops acknowledging the old primary's writes for a while,
+      // like a voter in Raft. Otherwise the old primary could confirm writes that the new primary
+      // will not have.
       for (const slot of orphaned) streams.of(slot)?.holdAcknowledgements()
       respond?.(
         encodeSlotStatus(slots, (slot) => ({
@@ -188,8 +208,8 @@ export class Failover {
   }
 
   /**
-   * Whether this member's copy of the slot is complete and should replace the current owner's data,
-   * because it outranks the owner's term.
+   * Whether this member has a complete copy of the slot that should replace the data of the slot's
+   * current primary, because the copy's term wins over that primary's term.
    */
   hasBetterCopy(slot: number): boolean {
     const { table } = this.#context
@@ -197,15 +217,16 @@ export class Failover {
     if (term === null || (term.hasQuorum && !term.isProvisional && !table.restored.has(slot))) return false
     const copy = this.#parts.streams.copyOf(slot)
     if (copy?.isComplete !== true) return false
-    // A copy that was restored from disk can have a later and higher term than the current owner.
-    // The owner was then deposed, but has never learned of it.
+    // A copy that was restored from disk can have a later and higher term than the slot's current
+    // primary. In that case, the current primary was replaced at some point without ever learning
+    // of it, so the copy wins.
     const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
     return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
   }
 
   /**
-   * Forces the failover of all slots without an owner, so that it no longer waits for absent
-   * members. Returns the number of these slots.
+   * Forces the failover of all slots that have no live primary, without waiting for absent members.
+   * Returns the number of these slots.
    */
   force(): number {
     this.#forced = this.#unownedSlots.copy()
@@ -230,9 +251,9 @@ export class Failover {
   }
 
   /**
-   * Asks all live members for their terms and copies of `slots`. When every call has returned,
-   * failed or timed out after `timeoutMs`, `done` gets the responses and the number of members that
-   * did not respond.
+   * Asks every live member which term it knows and which copy it has for each of `slots`. Calls
+   * `done` when all members have responded, failed, or timed out after `timeoutMs`. `done` gets the
+   * responses, and the number of members that did not respond.
    */
   query(slots: SlotSet, timeoutMs: number, done: (responses: readonly SlotStatuses[], missing: number) => void): void {
     const { self, view } = this.#context
@@ -259,8 +280,9 @@ export class Failover {
       for (const slot of some) addToGroup(byOwn, table.copyTerm(slot) as Term, slot)
       for (const [own, taken] of byOwn) {
         const stamp = hybrid.nextAbove(known)
-        // The new history keeps the fork stamp of this member's old history. The member that now
-        // loses the slot uses that stamp to find the writes that only it has.
+        // Taking the slots back begins a new history of writes, but it keeps the `fork` timestamp
+        // of this member's old history. The member that now loses the slots needs that timestamp to
+        // find the writes that only it has.
         const history = { ...own.history, ...stamp, founder: self().name }
         this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
       }
@@ -294,7 +316,8 @@ export class Failover {
     for (const slot of table.completeCopies.copy().removeAll(table.inSyncSet()))
       if (this.hasBetterCopy(slot)) unownedSlots.add(slot)
     const without = unownedSlots.copy()
-    // Add the slots that were transferred to this member, but that it did not accept.
+    // Some slots name this member as their primary although it is not, because it rejected the last
+    // step of their transfer. They have no active primary, so they are added too.
     for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(without)) {
       without.add(slot)
       this.#dirty = true
@@ -302,8 +325,8 @@ export class Failover {
       if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
     }
     for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
-    // When a slot's first term becomes known, the timer for its failover restarts, because the
-    // owner that the term names may be back in a moment.
+    // If no term was known for a slot and one has now been learned, the slot's waiting time before
+    // a failover starts again. The primary that the term names may be back in a moment.
     for (const slot of this.#withoutTerm.removeAll(table.unowned)) this.#unownedSinceMs[slot] = -1
     this.#withoutTerm = table.unowned.copy()
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
@@ -349,7 +372,8 @@ export class Failover {
     const view = this.#context.view()
     for (const name of round.waiting) if (view.generationOf(name) === undefined) round.waiting.delete(name)
     for (const { name } of view.present()) {
-      // Ask every live member that was not asked yet, including those that joined during the round.
+      // Each live member is asked for its copies once per failover attempt. That includes members
+      // that have joined since the attempt began.
       if (name === this.#context.self().name || round.waiting.has(name) || round.responses.has(name)) continue
       round.waiting.add(name)
       this.#askOne(round, name)
@@ -396,7 +420,10 @@ export class Failover {
     this.#takeOver(takeovers, new Map())
   }
 
-  /** Adopts the terms in a member's response, and adds its copies to the round. */
+  /**
+   * Processes one member's response to a failover query. The terms that it reports are adopted if
+   * they are higher, and its copies of the slots are recorded as candidates for the failover.
+   */
   #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
     const { calls, table } = this.#context
     // In a new cluster, no member has a term or a copy, so the loop over all slots is skipped.
@@ -413,8 +440,9 @@ export class Failover {
       const known = table.knownTerm(slot)
       if (term.name === name && compareTerms(known, term) > 0) addToGroup(replaced, known, slot)
     }
-    // The responding member still considers itself the owner of these slots. Tell it the higher
-    // term, because the member that deposed it is gone and cannot do so.
+    // The responding member still believes that it is primary of these slots, although a higher
+    // term exists. It is told that term here, because the member that deposed it has ended and
+    // cannot tell it.
     if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
   }
 
@@ -441,8 +469,9 @@ export class Failover {
     const isWhole = choice.isCurrent && offers[0]?.copy.isComplete === true && !isUnproven
     const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
 
-    // A member with a data directory that was stopped on purpose, or together with others, will
-    // probably return soon with its copy.
+    // Whether a better copy of the slot is likely to return from another member's disk. That is
+    // assumed if the best copy so far comes from disk and may be outdated. It is also assumed if
+    // members have data directories, and the slot's last primary has left or its pod was deleted.
     const expectsVolume = isUnproven || (store.log !== null && known !== null && view().isConfirmedGone(known.name))
     if (!isWhole && expectsVolume && isAnyAbsent && !hasLiveOwner && !isForced && waitedMs < startWaitMs)
       return 'unknown'
@@ -450,8 +479,9 @@ export class Failover {
     if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenStampMs > 0))) return 'absent'
 
     const rank = offers.findIndex((offer) => offer.name === name)
-    // This member may leave the slot to a better candidate, unless the slot was transferred to this
-    // member. The others then consider this member the owner, so none of them would take over.
+    // This member normally leaves the slot to a better candidate. It must not do so if the slot's
+    // term already names this member, as after a failed transfer. The other members then consider
+    // this member the primary, so none of them would take over.
     if (!sameProcess(known, self())) {
       if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
       const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
@@ -478,9 +508,10 @@ export class Failover {
   }
 
   /**
-   * Whether this member, which has no usable copy of the slot, must still wait for candidates that
-   * come before it. `timeouts` is the number of candidate timeouts that have passed, and each of
-   * them skips one candidate.
+   * Whether this member, which has no usable copy of the slot, must leave the failover to other
+   * members for now. Members with a copy go first, followed by the members that precede this one in
+   * preference order. Each of them gets one timeout period to act, and `timeouts` is the number of
+   * periods that have passed.
    */
   #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], timeouts: number): boolean {
     const { self, view } = this.#context
@@ -497,9 +528,9 @@ export class Failover {
   }
 
   /**
-   * Makes this member primary of the slots, at most `MAX_TAKEN_SLOTS` in each turn of the event
-   * loop. Slots that are taken over in the same way share one new term. `terms` keeps the terms
-   * created so far for the later turns.
+   * Makes this member primary of the slots in `takeovers`. At most `MAX_TAKEN_SLOTS` are taken in
+   * one turn of the event loop, and the rest in later turns. Slots that are taken over under the
+   * same conditions share one new term, so `terms` caches the new terms across these turns.
    */
   #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
     const { clock, discards, hybrid, store, table, view } = this.#context
@@ -566,8 +597,9 @@ export class Failover {
     const { replicas, streams } = this.#parts
     table.batch(() => {
       for (const slot of slots) {
-        // A slot that this member was transferring still has replicas under the old term. They are
-        // released, so that they can follow the new term.
+        // If this member was in the middle of transferring the slot, it still streams the slot to
+        // replicas under the old term. That streaming is stopped first, so that it can start again
+        // under the new term.
         replicas.release(slot)
         streams.end(slot)
         table.take(slot, term)
@@ -585,8 +617,9 @@ const WAITS_FOR_COPY =
   'slots wait for an absent member that may have their entries: start it, or end the wait with CLUSTER FAILOVER TAKEOVER'
 
 /**
- * Computes `History.baseStampMs` for a new history. `null` if the history begins empty, so that the
- * stamp of its first term applies.
+ * Computes `History.baseStampMs` for a failover that uses `copy`: the time up to which the new
+ * primary has the writes of earlier primaries. Returns `null` for a regular failover without a
+ * copy, and the caller then uses the timestamp of the new term.
  */
 function baseStampMsOf(copy: Copy | null, isProvisional: boolean): number | null {
   if (!isProvisional) return copy?.position.ms ?? null

@@ -4,9 +4,9 @@
  *
  * A process that was paused, or that no member has acknowledged for a while, does not know whether
  * its slots were taken over. It asks the others for their terms, and continues when all have
- * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). If acknowledgements have
- * stopped, it asks twice: when it notices the silence, and again when the silence ends, because
- * only then can the others respond.
+ * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). A member that was cut off
+ * asks twice: once when the acknowledgements stop, and again when they resume, because the first
+ * question may not have reached anybody.
  *
  * If the streams to all other members have broken, those members may find the ports of this member
  * closed and declare it dead within 100 ms. So this member is fenced at once. It stays fenced until
@@ -45,8 +45,9 @@ export class Fence {
   }
 
   /**
-   * Whether this member must not execute requests. Each request checks this, because a request may
-   * be the first event after a pause, before any tick.
+   * Whether this member must not execute requests, because its slots may have been taken over.
+   * Every request checks this itself, because after a pause of the process, a request may be
+   * handled before any timer has noticed the pause.
    */
   get isFenced(): boolean {
     const { clock, table } = this.#context
@@ -55,23 +56,24 @@ export class Fence {
   }
 
   /**
-   * Called when this member announces that it has left. The others then take over its remaining
-   * slots without asking, so it stays fenced.
+   * Called when this member announces that it has left the cluster. The other members then take
+   * over any slots that it still has, so it must not execute requests for them any more.
    */
   onLeft(): void {
     this.hasLeft = true
   }
 
   /**
-   * Called when a stream may have broken or reopened, or a member is gone. Fences this member while
-   * all its streams are broken.
+   * Called when a replication stream may have broken or reopened, or when a member is gone. While
+   * all of this member's streams are broken, this member is fenced: it executes no requests.
    */
   onStreamsChanged(): void {
     const { clock, logger, routesChangedSoon } = this.#context
     const sinceMs = this.#cutOffSinceMs
     const broken = this.#replicas.cutOffFrom()
-    // It takes reports from two other members to declare this member dead without a suspicion
-    // period. So the fence is needed only if at least two streams are broken.
+    // Other members can declare this member dead at once, without a suspicion period, but only if
+    // two of them find its port closed. So this member has to stop executing requests only if it is
+    // cut off from at least two members.
     if (sinceMs === null && broken >= 2) {
       this.#cutOffSinceMs = clock.now()
       this.#failover.cancelAll()
@@ -102,8 +104,8 @@ export class Fence {
   }
 
   /**
-   * Announces that the next tick is planned `ms` later than usual, so that the delay does not count
-   * as a pause.
+   * Tells the fence that the next tick is scheduled `ms` later than usual. Otherwise the fence
+   * could mistake the gap between the ticks for a pause of the process.
    */
   delayTick(ms: number): void {
     this.#lastTickMs += ms
@@ -123,15 +125,16 @@ export class Fence {
   }
 
   #listen(nowMs: number): void {
-    // While this member is fenced, it does not check whether its peers are silent. Acknowledgements
-    // that arrived while the process was paused may still be unread.
+    // While this member is fenced, it does not check whether its peers have stopped acknowledging.
+    // If the process was paused, their acknowledgements may have arrived but still be unread.
     if (nowMs < this.#untilMs) return
     const silentMs = nowMs - this.#replicas.heardMs()
     const silent = Number.isFinite(silentMs) && silentMs >= ISOLATED_MS
     if (silent === this.#silent) return
     this.#silent = silent
     if (silent) this.#silentSinceMs = nowMs
-    // If all other members have left, there is nobody to ask.
+    // If all other members have left the cluster, no fence is raised, because nobody could confirm
+    // this member's ownership.
     if (!Number.isFinite(silentMs)) return
     const message = silent
       ? 'no acknowledgement from any peer: fenced until peers confirm ownership'

@@ -15,15 +15,19 @@ export class LostSlots {
     this.#lostStampMs[slot] = stampMs
   }
 
-  /** The stamp time at which the slot was last lost. 0 if it never was, or was found again. */
+  /**
+   * Returns when this member last took the slot over without a complete copy, in ms of the hybrid
+   * logical clock. Returns 0 if it never did, or if a member with a better copy has since taken the
+   * slot.
+   */
   lostStampMs(slot: number): number {
     return this.#lostStampMs[slot] as number
   }
 
   /**
-   * Called when this member is deposed as primary of the slot. `beganStampMs` is the start of the
-   * history that has lost. If that history began with the loss of the slot's entries, the slot now
-   * counts as found.
+   * Called when this member is deposed as primary of the slot. `beganStampMs` is the time of the
+   * failover that this member's data went back to. If that failover had no complete copy, the slot
+   * now counts as found again, because a member with a better copy has taken it.
    */
   onDeposed(slot: number, beganStampMs: number): void {
     if (this.lostStampMs(slot) < beganStampMs) return

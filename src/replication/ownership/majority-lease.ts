@@ -11,10 +11,10 @@
  * before the promise does. Two quorums have a member in common (`electorate.ts`). Two members
  * therefore never hold one slot at once, whatever gossip, failovers and transfers decide.
  *
- * Requests for an unconfirmed slot wait. After a transfer that takes one round trip, because the
- * old primary has given the slot up. If no quorum responds for a long time, requests stop waiting:
- * writes are refused, and reads are served. With `partition=serve`, a member asks for no
- * confirmations, but still responds to the requests of others.
+ * Requests for an unconfirmed slot wait. After a planned transfer, the wait lasts only one round
+ * trip, because the old primary has released the slot. If no quorum responds for a long time,
+ * requests stop waiting: writes are refused, and reads are served. With `partition=serve`, a member
+ * asks for no confirmations, but still responds to the requests of others.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -37,9 +37,15 @@ interface Confirmation extends Vote {
   readonly slots: SlotSet
 }
 
-/** The last request for confirmations that this member has sent to a voter. */
+/**
+ * The last request in which this member has asked a voter to confirm its slots for the majority
+ * lease.
+ */
 interface Request {
-  /** The slots in the request that this member is still primary of. */
+  /**
+   * The slots that the voter was asked to confirm. A slot is removed from this set if this member
+   * stops being its primary.
+   */
   readonly slots: SlotSet
   readonly primaryVersion: number
   /**
@@ -61,14 +67,21 @@ export class MajorityLease {
   readonly #confirmations = new Map<string, Confirmation>()
   readonly #requests = new Map<string, Request>()
   #number = 0
-  /** The slot table's `primaryVersion` at the last tick. */
+  /**
+   * The value of `SlotTable.primaryVersion` at the last tick. A different value means that the set
+   * of slots that this member is primary of has changed.
+   */
   #seenVersion = 0
-  /** The slots that a quorum has confirmed until at least `#untilMs`, in monotonic ms. */
+  /**
+   * The slots for which this member holds the majority lease. The lease is valid at least until
+   * `#untilMs`, in monotonic ms.
+   */
   #held = new SlotSet()
   #untilMs = Number.NEGATIVE_INFINITY
   /**
-   * The slot table's `primaryVersion` at the last count, if a quorum had then confirmed all slots
-   * of this member. Otherwise 0.
+   * If the majority lease covered all of this member's slots when the confirmations were last
+   * counted, this is the value of `SlotTable.primaryVersion` at that time. Otherwise it is 0. It
+   * allows a check in O(1) that the lease still covers every slot.
    */
   #completeVersion = 0
   #noQuorumSinceMs: number | null = null
@@ -102,10 +115,10 @@ export class MajorityLease {
   }
 
   /**
-   * Whether a quorum of voters responds, so that this member may accept writes and take quorum
-   * terms. This can be true while `ClusterView` sees no majority, because the view does not count
-   * members that are being removed by a scale-down. Confirmations from members that are no longer
-   * alive are ignored.
+   * Whether a quorum of voters currently responds to this member. If so, this member may accept
+   * writes, and its failovers count as backed by a majority. Confirmations from members that are no
+   * longer alive are ignored. The result can be true while `ClusterView` sees no majority, because
+   * the view does not count members that a scale-down is removing.
    */
   hasQuorum(): boolean {
     if (this.#voters === null) return false
@@ -147,7 +160,8 @@ export class MajorityLease {
     const { relayedCalls, self, table } = this.#context
     const request = { slots: slots.copy(), primaryVersion: table.primaryVersion, dueMs: Number.POSITIVE_INFINITY }
     this.#requests.set(name, request)
-    // The request names its sender, because a relayed call does not tell who has made it.
+    // The request contains this member's identity, because the request may be relayed, and the
+    // receiver would then see only the relaying member as its sender.
     const writer = new ByteWriter(256)
       .text(self().name)
       .u48(self().generation)
@@ -173,8 +187,9 @@ export class MajorityLease {
   }
 
   /**
-   * On a voter: confirms the requested slots that the caller owns. Throws a `MalformedError` if the
-   * request is invalid.
+   * Runs on a voter, and handles a primary's request for a majority lease. The response confirms
+   * those of the requested slots that the primary owns according to this member's slot table.
+   * Throws a `MalformedError` if the request is invalid.
    */
   #confirm(request: Buffer): Buffer {
     const { clock, table } = this.#context
@@ -199,9 +214,9 @@ export class MajorityLease {
     const held = new SlotSet()
     let untilMs = Number.POSITIVE_INFINITY
     for (const group of groupByVotes(slots, all)) {
-      // The lease ends at the latest when this member's own vote expires. A quorum that consists of
-      // all running voters is safe only while this primary, as one of the voters, has promised the
-      // slots to itself.
+      // The lease ends no later than the vote that this member has given to itself. One kind of
+      // quorum consists of all running voters, and is meant to include this primary's own vote.
+      // Such a quorum excludes a second primary only while that vote is valid.
       const ownMs = group.votes.find(({ name }) => name === self().name)?.untilMs ?? nowMs
       const groupMs = Math.min(ownMs, quorumUntilMs(voters, group.votes))
       if (groupMs <= nowMs) continue
@@ -231,8 +246,8 @@ export class MajorityLease {
 }
 
 /**
- * Divides the slots into groups that the same voters have confirmed. Usually there is one group.
- * The confirmations must contain no slots outside `slots`.
+ * Divides the slots into groups, so that all slots of a group were confirmed by the same voters.
+ * Usually there is only one group. The confirmations must contain no slots outside `slots`.
  */
 function groupByVotes(slots: SlotSet, all: readonly Confirmation[]): { slots: SlotSet; votes: Vote[] }[] {
   const isWhole = (confirmation: Confirmation): boolean => confirmation.slots.size === slots.size

@@ -10,15 +10,19 @@ import type { PeerIdentity } from '../core/peers.ts'
 import { PROMISE_MS } from '../options.ts'
 
 interface Holder {
-  /** The sequence number of the holder's latest request. */
+  /** The sequence number of the latest lease request from this primary. */
   number: number
-  /** The slots promised to the holder, in disjoint sets, each with its expiry in monotonic ms. */
+  /**
+   * The slots that the local member has confirmed to this primary, and will confirm to no other.
+   * They are kept in disjoint sets, each with the time at which the promise expires, in monotonic
+   * ms.
+   */
   promised: { readonly slots: SlotSet; readonly untilMs: number }[]
   heardMs: number
 }
 
 export class Promises {
-  /** The processes that hold promises, by name and generation. */
+  /** The primaries to which this member has confirmed slots, by member name and generation. */
   readonly #holders = new Map<string, Holder>()
 
   /**
@@ -43,8 +47,9 @@ export class Promises {
       if (other !== holder)
         for (const { slots, untilMs } of other.promised) if (nowMs < untilMs) granted.removeAll(slots)
     }
-    // If a claimed slot is not granted again, its earlier promise stays valid. This response may
-    // get lost, and the primary would then keep relying on that promise.
+    // If the primary still claims a slot but the slot is not confirmed again, the earlier promise
+    // for that slot is kept until it expires. The reason is that this response may get lost, and
+    // the primary would then keep relying on the earlier promise.
     for (const { slots } of holder.promised) slots.retainAll(claimed).removeAll(granted)
     holder.promised = holder.promised.filter(({ slots, untilMs }) => nowMs < untilMs && slots.size > 0)
     holder.promised.push({ slots: granted.copy(), untilMs: nowMs + PROMISE_MS })

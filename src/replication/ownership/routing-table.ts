@@ -112,8 +112,9 @@ export class RoutingTableBroadcast {
   }
 
   /**
-   * Broadcasts this member's changed routing table. If `primaries` is true, it is sent at the end
-   * of the turn, otherwise within `PUBLISH_MS`.
+   * Schedules a broadcast of this member's routing table, which has changed. `primaries` means that
+   * the slots that this member is primary of have changed. The table is then sent at the end of
+   * this turn of the event loop, and otherwise within `PUBLISH_MS`.
    */
   changed(primaries: boolean): void {
     if (!primaries) this.#publishLater()
@@ -134,8 +135,9 @@ export class RoutingTableBroadcast {
     hybrid.observe(rule)
     this.#conflicts.onLateRule(rule, isRequest)
     changes.reportInvalidation(rule)
-    // A prefix rule is broadcast only while it is recent. Members forget old rules, so they would
-    // take an old rule for new each time, and send it back and forth forever.
+    // An invalidation of a key prefix is passed on to other members only while it is recent.
+    // Members forget old invalidations, so they would treat an old one as new each time it arrived,
+    // and send it back and forth forever.
     if (rule.scope === 'database') this.changed(true)
     else if (rule.ms > hybrid.stampMs() - MIN_RULE_MS) this.changed(false)
   }
@@ -180,17 +182,19 @@ export class RoutingTableBroadcast {
         if (news.size > 0) this.#transfer.onOwnerHeard(news, term)
       }
     })
-    // If the sender is considered dead, its terms may just have been ignored. Its table is then not
-    // stored, so that the table is fetched again if the sender turns out to be alive.
+    // If this member considers the sender dead, it may have ignored the terms in the sender's
+    // routing table. The table is therefore not stored as received, so that it is fetched again if
+    // the sender turns out to be alive.
     if (members.isGone(from.name, from.generation)) return
     this.#peers.set(from.name, { generation: from.generation, version, primaryVersion, primary, complete })
     this.#context.routesChangedSoon()
   }
 
   /**
-   * Selects the slots for which this member has to process the announced `term`. These are the
-   * slots with another known term, and those that this member is transferring, because the
-   * announcement confirms their transfer.
+   * Another member has announced that it is primary of `slots` under `term`. Returns the slots for
+   * which this announcement must be processed. These are the slots for which this member knows a
+   * different term, and the slots that this member is transferring, because the announcement
+   * confirms their transfer.
    */
   #news(term: Term, slots: SlotSet): SlotSet {
     const { table } = this.#context

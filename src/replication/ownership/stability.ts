@@ -2,9 +2,11 @@
  * Stability: tracks for how long this member has had a majority and contact with all members, and
  * ends the precautions against a split brain when they are no longer needed.
  *
- * - Minority terms become quorum terms, and provisional terms become regular ones.
+ * - Terms that have a low rank, because they were taken without a majority or while a better copy
+ *   may have been absent, are raised to the regular rank.
  * - The store may forget old invalidation rules, because no absent member can lack them.
- * - A member that has been the only one for `CALM_MS` stops filling its write log.
+ * - A member that has been alone in the cluster for `CALM_MS` stops logging the keys that it
+ *   writes, because no other member can depose it.
  */
 
 import type { Context } from '../core/context.ts'
@@ -43,7 +45,10 @@ export class Stability {
     this.#minorityMs = this.#absenceMs = this.#troubleMs = context.clock.now()
   }
 
-  /** Checks the contact with all members. Returns whether it has been unbroken for `CALM_MS`. */
+  /**
+   * Checks whether this member is in contact with all other members. Returns true if it has been so
+   * without interruption for `CALM_MS`.
+   */
   checkCalm(nowMs: number): boolean {
     const { isFenced, view } = this.#context
     const isHeard = [...this.#parts.replicas.all()].every((sender) => sender.isInTime(nowMs))
@@ -63,9 +68,9 @@ export class Stability {
     if (isNew) this.#noteTrouble()
     if (!failover.isUnused) return
     failover.isUnused = false
-    // If clients have written to this member while it ran alone, it raises its terms to quorum
-    // terms. Otherwise the terms of the cluster that it joins would win, and those writes would be
-    // lost.
+    // A member that starts alone has low-ranking terms. If clients have written to it in that time,
+    // it now raises its terms to the rank of a majority. Otherwise the terms of the cluster that it
+    // joins would win, and those writes would be lost.
     if (store.highestStamp.ms === 0) return
     for (const [term, slots] of table.primariesByTerm()) transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
   }
@@ -85,9 +90,10 @@ export class Stability {
   }
 
   /**
-   * Raises the rank of this member's terms. A minority term becomes a quorum term when a majority
-   * has been reachable for long enough. A provisional term becomes a regular one when, for as long,
-   * no absent member could have had a better copy. O(slots).
+   * Raises the rank of this member's low-ranking terms, once the reason for the low rank has been
+   * gone for `QUORUM_TERM_AFTER_MS`. There are two such reasons: the term was taken without a
+   * majority, or an absent member may have had a better copy of the slot (a provisional term).
+   * O(slots).
    */
   raiseRanks(nowMs: number): void {
     if (this.#parts.failover.isUnused) return

@@ -1,7 +1,7 @@
 /**
  * Step-down: what a primary does when it learns that another member owns one of its slots under a
- * higher term. It stops streaming the slot, and tells the new owner which term it has accepted.
- * `conflicts.ts` handles the writes that the new owner lacks.
+ * higher term. It stops streaming the slot, and tells the new primary under which term it has
+ * stepped down. `conflicts.ts` handles the writes that the new owner lacks.
  */
 
 import { ByteWriter } from '../../lib/bytes.ts'
@@ -19,7 +19,10 @@ export class StepDown {
   readonly #context: Context
   readonly #replicas: Pick<Replicas, 'release'>
   readonly #lostSlots: LostSlots
-  /** The slots that this member has lost in this turn, by the term that has won. */
+  /**
+   * The slots of which this member has been deposed as primary in this turn of the event loop,
+   * grouped by the term of the new primary.
+   */
   #deposed = new Map<Term, SlotSet>()
 
   constructor(context: Context, replicas: Pick<Replicas, 'release'>, lostSlots: LostSlots) {
@@ -28,7 +31,10 @@ export class StepDown {
     this.#lostSlots = lostSlots
   }
 
-  /** Called after the slot table has replaced this member's term `before` with the term `by`. */
+  /**
+   * Called when this member has been deposed as primary of the slot: the slot table has replaced
+   * its term `before` with another member's term `by`.
+   */
   onDeposed(slot: number, before: Term, by: Term): void {
     this.deposedTotal++
     this.#lostSlots.onDeposed(slot, before.history.ms)
@@ -43,9 +49,9 @@ export class StepDown {
     this.#deposed = new Map()
     for (const [term, slots] of deposed) {
       logger.warn({ owner: term.name, slots: slots.size }, 'deposed: another member is primary under a higher term')
-      // Tell the new owner under which term this member has accepted it. That owner may have
-      // switched to a lower minority term meanwhile. Without this message, each of the two members
-      // could then consider the other one the owner.
+      // Tell the new primary the term under which this member has stepped down. The new primary may
+      // have replaced that term with a lower-ranking one in the meantime. Without this message,
+      // each of the two members could then believe that the other one is the primary.
       calls.tell(term.name, CallKind.Terms, encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer())
     }
   }

@@ -66,7 +66,10 @@ interface PendingTransfer {
 interface Request {
   readonly from: PeerIdentity
   readonly atMs: number
-  /** The slots that this member took over when it read the transfer record. `null` before that. */
+  /**
+   * The offered slots that this member has taken over. `null` until the old primary's record that
+   * hands them over arrives in the replication stream.
+   */
   taken: SlotSet | null
 }
 
@@ -77,25 +80,26 @@ export class OwnershipTransfer {
   /** The members that have not yet responded to this member's offer to transfer slots to them. */
   readonly #offered = new Set<string>()
   /**
-   * The offers of slots that the rate limit has delayed, oldest first, by the name of the member
-   * that is to receive the slots.
+   * The slot transfers that the rate limit has postponed, oldest first. The key is the name of the
+   * member that is to receive the slots.
    */
   readonly #delayed = new Map<string, { readonly slots: SlotSet; readonly earlier: Term | null }>()
   /**
-   * The rate limiter for slot transfers: each batch moves this time forward, and no batch starts
-   * while the time is a tick or more ahead. In monotonic ms.
+   * The state of the rate limiter for slot transfers, in monotonic ms. Each batch of slots moves
+   * this time forward in proportion to its size. No batch may start while this time is `TICK_MS` or
+   * more in the future.
    */
   #pacedUntilMs = 0
   #isPaced = true
   #pendingTransfers: PendingTransfer[] = []
   /**
-   * The offers of slots that this member has received and answered, by the number that it gave each
-   * offer.
+   * The offers to take over slots that this member has received from other primaries. The key is a
+   * number that this member assigned in its response, and that the later handover refers to.
    */
   readonly #requests = new Map<number, Request>()
   /**
-   * The slots that this member has agreed to take over and still waits for, by the number of their
-   * offer.
+   * The slots that this member has agreed to take over, but that the old primary has not handed
+   * over yet. The key is the number that identifies the old primary's offer.
    */
   readonly #awaited = new Map<number, SlotSet>()
   #nextNumber = 1
@@ -132,7 +136,11 @@ export class OwnershipTransfer {
     this.#isPaced = false
   }
 
-  /** Offers slots to their preferred owners. O(slots). */
+  /**
+   * Starts to transfer this member's slots to other members, by offering them the slots. A leaving
+   * member offers all slots that another member can take. Any other member offers only the slots
+   * that should return to their preferred owners. O(slots).
+   */
   offer(nowMs: number): void {
     const { leaving, table } = this.#context
     if (table.primaries === 0) return
@@ -140,14 +148,17 @@ export class OwnershipTransfer {
     for (const [target, slots] of offers) this.#offer(target, slots, null)
   }
 
-  /** The slots that are ready to move back to their preferred owners, by owner. */
+  /**
+   * Returns the slots that this member can now transfer back to their preferred owners, grouped by
+   * the name of that owner.
+   */
   #returns(nowMs: number): Map<string, SlotSet> {
     const returns = new Map<string, SlotSet>()
     const { self, table, view } = this.#context
     const slots = table.primarySet()
-    // The slot of the unsharded databases does not move back to its preferred owner. Clients keep
-    // their connections to that slot's primary for days, so after a move all their requests would
-    // have to be forwarded.
+    // The one slot that holds all unsharded databases is not moved back to its preferred owner.
+    // Clients keep their connections to that slot's primary for days, so after a move all their
+    // requests would have to be forwarded.
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
     forEachRange(slots, this.#replicas.rangeEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
@@ -157,8 +168,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Adopts the term under which another member has announced these slots. For migrating slots, this
-   * confirms their transfer.
+   * Called when another member announces that it is primary of these slots under `term`. The term
+   * is adopted if it wins over the known one. If this member is transferring some of the slots to
+   * that member, the announcement confirms the transfer.
    */
   onOwnerHeard(slots: SlotSet, term: Term): void {
     const { table } = this.#context
@@ -180,17 +192,19 @@ export class OwnershipTransfer {
       }
     })
     for (const slot of moved) this.#replicas.release(slot)
-    // This member's copies are recorded as in sync at the time when the transfer was sent, not now.
-    // The confirmation may be late, and the new owner may have accepted writes since then.
+    // This member keeps its copies as a replica of the new primary. They are recorded as in sync as
+    // of the time when the handover was sent, not as of now. The confirmation may have arrived
+    // late, and the new primary may have accepted writes in between.
     const transfer = this.#pendingTransfers.find((pending) => sameTerm(pending.term, term))
     this.#streams.transferred(moved, transfer?.sentMs ?? clock.now())
     this.transferredTotal += moved.size
   }
 
   /**
-   * Called on the receiving member when it reads a transfer record in the replication stream of the
-   * old owner `from`. Returns `null` if the transfer is not accepted. Otherwise returns an empty
-   * set, to which the caller must add the slots that it takes over.
+   * Decides whether this member accepts slots that the old primary `from` is handing over in its
+   * replication stream. `number` identifies the offer that preceded the handover. Returns `null` if
+   * the handover is rejected. Otherwise returns an empty set, to which the caller must add the
+   * slots that it takes over.
    */
   acceptTransfer(from: PeerIdentity, number: number, nowMs: number): SlotSet | null {
     const request = this.#requests.get(number)
@@ -220,9 +234,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Gives slots of this member a new term, and tells their replicas to follow it. This is used to
-   * raise the rank of a term, or to revert a failed transfer to the member `from`. The new term
-   * copies its rank and its history from the term `like`.
+   * Gives some of this member's slots a new term, and sends that term to their replicas. The new
+   * term copies its rank and its history from the term `like`. This method has two uses: raising
+   * the rank of a term, and taking slots back after their transfer to the member `from` has failed.
    */
   takeNewTerm(slots: SlotSet, like: Term, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
@@ -237,9 +251,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Returns a stamp that is higher than all known terms of the slots, because replicas ignore a
-   * lower term. The current time may not be enough, if a term was created by a member whose clock
-   * is ahead.
+   * Returns a timestamp for a new term. It is higher than the timestamps of all known terms of the
+   * slots, because replicas would ignore a lower term. The current time may not be high enough, if
+   * an earlier term was created by a member whose clock is ahead.
    */
   #stampAbove(slots: SlotSet): Stamp {
     return this.#context.hybrid.nextAbove(this.#highest(slots))
@@ -252,8 +266,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * The preferred owner of the slot, if it is not leaving and its copy has been in sync for long
-   * enough.
+   * Returns the name of the slot's preferred owner if the slot can be transferred back to it now,
+   * and otherwise `undefined`. That member must not be leaving, and its copy must have been in sync
+   * for `IN_SYNC_BEFORE_RETURN_MS`.
    */
   #returning(slot: number, nowMs: number): string | undefined {
     const preferred = this.#replicas.preferredOwner(slot)
@@ -263,8 +278,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Offers slots to `target`, and transfers a batch of those that it accepts. `earlier` is the term
-   * of the previous batch, which is reused if possible.
+   * Offers slots to the member `target`, and then transfers one batch of the slots that it accepts.
+   * `earlier` is the term that the previous batch was given. The new batch gets the same term if
+   * possible, which keeps routing tables small.
    */
   #offer(target: string, slots: SlotSet, earlier: Term | null): void {
     const continues = this.#pendingTransfers.some((one) => one.target.name === target && one.rest.size > 0)
@@ -344,8 +360,9 @@ export class OwnershipTransfer {
   }
 
   /**
-   * Sends the offers of slots that the rate limit has delayed. If a slot transfer is confirmed,
-   * offers its remaining slots. If a confirmation is overdue, asks the receiving member about it.
+   * Advances the unfinished slot transfers. Transfers that the rate limit has postponed are tried
+   * again. If the receiving member has confirmed a batch of slots, it is offered the next batch. If
+   * its confirmation is overdue, it is asked whether it has taken the slots.
    */
   checkPending(nowMs: number): void {
     for (const [target, { slots, earlier }] of [...this.#delayed]) {
@@ -356,9 +373,9 @@ export class OwnershipTransfer {
       if (this.#unconfirmed(transfer).size === 0) {
         this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - transfer.sentMs)
         this.#pendingTransfers = this.#pendingTransfers.filter((other) => other !== transfer)
-        // The remaining slots are offered at once only if the receiving member has confirmed this
-        // batch in time. A member that was slow or has refused must wait for the next periodic
-        // offer.
+        // The next batch of slots is offered at once only if the receiving member has confirmed the
+        // previous batch in time. A member that was slow, or has refused the batch, gets no more
+        // slots until the next periodic search for slots to transfer.
         if (nowMs - transfer.sentMs < TAKE_BACK_MS) this.#offer(transfer.target.name, transfer.rest, transfer.term)
       } else if (nowMs - transfer.sentMs >= TAKE_BACK_MS && !transfer.asking) this.#ask(transfer)
     }
@@ -411,9 +428,10 @@ export class OwnershipTransfer {
   }
 
   /**
-   * On the receiving member: returns the slots that it has taken over for the offer `number`. If it
-   * has not read the transfer record yet, it will reject that record later, so that the old owner
-   * can safely take the slots back.
+   * Runs on the receiving member of a slot transfer, when the old primary asks for the outcome.
+   * Returns the slots that this member has taken over from the offer `number`. If the handover has
+   * not arrived yet, the offer is cancelled so that the handover will be rejected. The old primary
+   * can then safely take the slots back.
    */
   #confirm(number: number): Buffer {
     const taken = this.#requests.get(number)?.taken ?? null

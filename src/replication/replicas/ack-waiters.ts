@@ -1,13 +1,14 @@
 /**
  * Ack waiters: wait until replicas have received the writes of this member. `ack=replica` needs one
- * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that have them.
+ * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that have the writes.
  *
- * A replica that is leaving may end at any moment. It is ignored in the check whether a new write
- * has a replica. If no other replica remains, its acknowledgements still count for the writes that
- * are already waiting.
+ * A replica that is shutting down may end at any moment, so it does not count as a replica that
+ * could acknowledge new writes. If no other replica remains, its acknowledgements still count for
+ * the writes that are already waiting.
  *
- * A complete copy takes over before a partial one. So while a replica is in sync and responds, a
- * write is not acknowledged without it.
+ * In a failover, a complete copy is preferred over a partial one, so a write that only a partial
+ * copy has would be lost. Therefore, while a slot has a responsive in-sync replica, such a replica
+ * must acknowledge each write.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { SlotTable } from '../core/slot-table.ts'
@@ -34,8 +35,9 @@ export class AckWaiters {
   }
 
   /**
-   * Calls `done` once: with true when one replica, or all live replicas, have everything that was
-   * written to the slot so far; with false as soon as that is impossible, or after `timeoutMs`.
+   * Waits until replicas have acknowledged all writes to the slot so far. If `all` is true, every
+   * live replica must do so, and otherwise one is enough. Calls `done` once: with true on success,
+   * or with false as soon as success is impossible or `timeoutMs` has passed.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
     const staying = this.#replicas.of(slot).filter(({ isLeaving }) => !isLeaving)
@@ -59,8 +61,8 @@ export class AckWaiters {
       const cancel = sender.onAcknowledged(slot, (arrival) => {
         open.delete(sender)
         if (arrival === 'held') held.add(sender)
-        // `void` means that the replica is alive but lacks the write. It may have become the
-        // primary.
+        // The result `void` means that the replica is alive but lacks the write, for example
+        // because it has become the slot's primary itself.
         isVoid ||= arrival === 'void' && (all || complete.includes(sender))
         const isInComplete =
           complete.some((one) => held.has(one)) || (!isVoid && !complete.some((one) => open.has(one)))
@@ -74,10 +76,12 @@ export class AckWaiters {
   }
 
   /**
-   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or until
-   * `timeoutMs` has passed. `done` then gets a list of durations in ms, longest first: in every
-   * slot, at least `i + 1` replicas have all writes of the last `spansMs[i]`. If this member stops
-   * being primary of one of the slots, `done` gets `null` instead.
+   * Waits until each of the slots has `wanted` replicas that have all writes of the last `ageMs`,
+   * or until `timeoutMs` has passed.
+   *
+   * A replica's span is how far back it has every write of a slot, in ms. `done` gets a list of
+   * spans, longest first. Element `i` is the span that at least `i + 1` replicas reach in every
+   * slot. If this member stops being primary of one of the slots, `done` gets `null` instead.
    */
   spans(
     slots: readonly number[],
@@ -108,8 +112,9 @@ export class AckWaiters {
     }
     for (const sender of [...behind]) {
       const cancel = sender.onAllAcknowledged((arrival) => {
-        // A replica also stops counting as behind if its stream has started over. The time for
-        // which it has all writes is then measured from that restart.
+        // The wait for a replica also ends if its stream has started over and lost messages. That
+        // is safe, because the replica is then credited only with the writes since the restart of
+        // the stream.
         if (arrival !== 'gone') behind.delete(sender)
         if (timer !== null) look()
       })
@@ -119,9 +124,10 @@ export class AckWaiters {
   }
 
   /**
-   * Returns for how long the replicas have received all writes, in ms and longest first. Each slot
-   * has such a list, and the result has the minimum of all slots at each index. The replicas in
-   * `behind` have unacknowledged writes, and are left out.
+   * Returns how far back the replicas have every write of these slots, in ms. For each slot, the
+   * replicas' time spans are sorted, longest first. Element `i` of the result is the smallest
+   * element `i` among all slots. The replicas in `behind` are left out, because they have not
+   * acknowledged the latest writes.
    */
   #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
     let shortest: number[] | null = null

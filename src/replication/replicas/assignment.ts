@@ -1,9 +1,10 @@
 /**
- * Replica assignment: which members should have copies of a slot, for this member as its primary.
+ * Replica assignment: computes which members should replicate each of the slots that this member is
+ * primary of.
  *
- * The result depends only on the preference order of the slot, which a range of slots shares. It is
- * therefore computed once for each range (`Ring.rangeIndex`), and again after the view, the
- * connections or the sets of silent and unreachable members have changed.
+ * All slots of one range on the hash ring have the same preference order, and so the same replicas.
+ * The result is therefore cached for each range (`Ring.rangeIndex`). The cache is cleared when the
+ * cluster view or the connections change, and when a replica stops or resumes responding.
  */
 import type { ClusterView } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
@@ -31,7 +32,10 @@ export class AssignmentCache {
   readonly #senders: ReadonlyMap<string, ReplicationSender>
   #view: ClusterView | null = null
   #unreachable: ReadonlySet<string> = new Set()
-  /** The names of the unreachable and the silent members. `null` until they are needed. */
+  /**
+   * The names of the members that do not respond to this member's replication streams, whether
+   * briefly or for long. The set is computed on demand, and is `null` until then.
+   */
   #cutOff: ReadonlySet<string> | null = null
   /** The computed assignments, by `Ring.rangeIndex`. */
   readonly #assignments = new Map<number, Assignment>()
@@ -59,7 +63,10 @@ export class AssignmentCache {
     this.#assignments.clear()
   }
 
-  /** Returns the assignment of the slot. O(1), except for the first slot of each range. */
+  /**
+   * Returns which members should replicate the slot. The result is cached for each range of slots
+   * on the hash ring, so all but the first call for a range are O(1).
+   */
   of(slot: number): Assignment {
     const view = this.#context.view()
     if (view !== this.#view) {

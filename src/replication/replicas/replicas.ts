@@ -2,10 +2,11 @@
  * The replicas of this member's slots: which members receive each write, and how their copies
  * become in sync.
  *
- * `reconcile` compares the streams with the view. A new replica receives every write from the
- * moment it is added. A temporary or leaving replica stays until all assigned replicas are in sync.
- * `tick` then brings the copies in sync: it compares digests at one position of the stream, sends a
- * snapshot of the slots that differ, and an in-sync frame after it.
+ * `reconcile` adds and removes replicas so that they match the cluster view. A new replica receives
+ * every write from the moment it is added. A temporary or leaving replica stays until all assigned
+ * replicas are in sync. `tick` brings a replica's copies in sync in three steps. It sends the
+ * digest (checksum) of each slot for the replica to compare. It sends a snapshot of each slot that
+ * differs. Finally it sends a frame that marks the end of the snapshot.
  *
  * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
  * replicas, which get only new writes, similar to hinted handoff. After `UNREACHABLE_AFTER_MS`, or
@@ -54,8 +55,8 @@ export class Replicas {
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
   /**
-   * By slot: since when all assigned replicas have been in sync, in monotonic ms. -1 while one is
-   * not.
+   * By slot: since when all replicas that are assigned to the slot have been in sync, in monotonic
+   * ms. The value is -1 while any of them is out of sync.
    */
   readonly #inSyncSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /** Live members that this member cannot stream to. */
@@ -95,8 +96,8 @@ export class Replicas {
   }
 
   /**
-   * When any live member was last heard, in monotonic ms. `-Infinity` if none has acknowledged
-   * anything.
+   * Returns when this member last got an acknowledgement from any other live member, in monotonic
+   * ms. Returns `-Infinity` if it has got none.
    */
   heardMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY
@@ -113,14 +114,17 @@ export class Replicas {
     return Number.isFinite(this.heardMs()) ? this.#senders.size : 0
   }
 
-  /** Period of heartbeats in ms. It grows with the cluster, to limit the heartbeats per second. */
+  /**
+   * The interval between heartbeats in a replication stream, in ms. It grows with the size of the
+   * cluster, to limit the number of heartbeats that this member sends per second.
+   */
   get quietBeatMs(): number {
     return QUIET_BEAT_MS * Math.max(1, Math.ceil(this.#senders.size / MEMBERS_PER_QUIET_BEAT))
   }
 
   /**
-   * Whether `tick` has work to do, or a replica's acknowledgement is overdue, so that the replica
-   * may soon have to be treated as silent.
+   * Whether the replicas need frequent ticks. That is so if `tick` has work to do, or if a
+   * replica's acknowledgement is overdue, because the replica may then soon need a substitute.
    */
   isChanging(nowMs: number): boolean {
     if (this.#dirty) return true
@@ -167,11 +171,13 @@ export class Replicas {
   }
 
   /**
-   * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
-   * caller sets the version. `delta` is the command that derived the value from the previous one.
+   * Stores a write in a slot that this member is primary of, and streams it to the slot's replicas.
+   * The caller must already have set the entry's version. `delta`, if given, is the command that
+   * derived the new value from the previous one, which can be sent in place of a large value.
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
-    // A member without peers skips the lookup of the replicas, which usually misses the CPU cache.
+    // If this member has no peers, the slot's list of replicas is not read, because that read
+    // usually misses the CPU cache.
     const replicas = this.#senders.size === 0 ? NOBODY : this.of(slot)
     if (replicas.length > 0 && !this.#evictions.admit(entry, slot, replicas)) return 'full'
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
@@ -179,13 +185,17 @@ export class Replicas {
     return outcome
   }
 
-  /** Streams the entry that the store has just applied, in a slot that this member holds. */
+  /**
+   * Sends an entry that the store has just applied to the replicas of its slot. This member must be
+   * the slot's primary, or be in the middle of transferring the slot.
+   */
   append(entry: Entry, slot: number, delta?: Delta): void {
     if (this.#senders.size === 0) return
     const replicas = this.#bySlot[slot] as readonly ReplicationSender[]
     const { store } = this.#context
-    // A delete that frees memory is accounted as freeing non-evictable memory, because the deleted
-    // entry may have been one that the eviction policy protects.
+    // The estimate of each replica's memory distinguishes evictable bytes from protected ones. The
+    // bytes that a delete frees are counted as protected, because the deleted entry may have been
+    // one that the eviction policy protects.
     const isProtected = !store.isEvictable(entry) && (!entry.tombstone || store.growthBytes < 0)
     for (let i = 0; i < replicas.length; i++)
       (replicas[i] as ReplicationSender).memory.add(store.growthBytes, isProtected)
@@ -221,14 +231,18 @@ export class Replicas {
     }
   }
 
-  /** Streams a no-op. Its acknowledgement proves that a replica still follows this primary. */
+  /**
+   * Sends an empty frame to the slot's replicas. A replica's acknowledgement of that frame proves
+   * that it still accepts this member as the primary.
+   */
   writeNoOp(slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.write((frames) => frames.noOp())
   }
 
   /**
-   * Groups this member's slots by the member that could take them over: the first available one in
-   * preference order whose copy is in sync.
+   * Chooses a successor for each slot that this member is primary of, and returns the slots grouped
+   * by the successor's name. The successor is the first member in preference order that is live, is
+   * not leaving, and has an in-sync copy.
    */
   transferTargets(nowMs: number): Map<string, SlotSet> {
     const { table, view } = this.#context
@@ -242,7 +256,8 @@ export class Replicas {
       seen.addAll(slots)
       targets.set(name, slots)
     }
-    // Only slots with several in-sync replicas need the preference order of the ring.
+    // A slot with only one in-sync replica goes to that replica. The slots in `shared` have
+    // several, so the preference order decides among them.
     for (const slots of targets.values()) slots.removeAll(shared)
     for (const slot of shared) addToGroup(targets, this.#target(slot, nowMs) as string, slot)
     return targets
@@ -251,7 +266,8 @@ export class Replicas {
   /** The first member in preference order that could take over the slot, or `undefined`. */
   #target(slot: number, nowMs: number): string | undefined {
     const isInSync = (name: string): boolean => this.#senders.get(name)?.inSync(slot, nowMs) === true
-    // Without a replica in sync, the search would visit all members.
+    // Return early if no replica is in sync, because the search below would visit all members in
+    // vain.
     if (!this.of(slot).some(({ peer }) => isInSync(peer.name))) return undefined
     return this.#context.view().firstAvailable(slot, isInSync)
   }
@@ -270,8 +286,9 @@ export class Replicas {
   }
 
   /**
-   * Returns the first slot after `from` that differs from it in its assignment, its replicas or
-   * their states. Returns `to` if there is none before `to`.
+   * Returns the end of the range of slots that are replicated exactly like slot `from`: they have
+   * the same assigned members, the same replicas, and the same state at each replica. The end is
+   * exclusive, and at most `to`.
    */
   readonly rangeEnd: RangeEnd = (from, to) => {
     let end = sameUntil(this.#bySlot, from, this.#context.view().ring.rangeEnd(from, to))
@@ -294,10 +311,11 @@ export class Replicas {
   }
 
   /**
-   * Writes the record that gives the slots a new term into the streams of all their replicas, and
-   * sends it without delay. If the slots move to another member, the record is held back until all
-   * replicas have acknowledged the last writes. Otherwise the new owner's stream could reach a
-   * replica before those writes, and the replica's copy would seem to differ.
+   * Announces a new term for the slots to all their replicas, with a transfer record in each
+   * replication stream. If the slots move to another member, the record is sent only when the
+   * replicas have acknowledged this member's last writes, or after `TRANSFER_SYNC_MS`. Otherwise
+   * the new primary could compare its data with a replica that has not received those writes yet,
+   * and the replica's copy would seem to differ.
    */
   writeTransfer(number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
@@ -340,8 +358,9 @@ export class Replicas {
   }
 
   tick(nowMs: number): void {
-    // While this member is fenced, it marks no replica as silent. Its own process may have been
-    // paused, which makes all replicas seem silent.
+    // While this member is fenced (unsure whether it still owns its slots), it marks no replica as
+    // unresponsive. Its own process may have been paused, which makes all replicas seem
+    // unresponsive.
     if (!this.#context.isFenced()) this.#findSilent(nowMs)
     if (this.#dirty) {
       this.#dirty = false
@@ -404,8 +423,9 @@ export class Replicas {
   #findUnreachable(nowMs: number): void {
     const unreachable = new Set<string>()
     for (const sender of this.#senders.values()) {
-      // A replica whose backlog was dropped cannot catch up from the stream, so it is replaced
-      // sooner.
+      // If the unacknowledged messages for a replica have been dropped, the replica cannot catch up
+      // by resuming the stream. Waiting for it gains nothing, so it is replaced after a shorter
+      // silence.
       const limitMs = sender.hasLostBacklog ? SILENT_MS : UNREACHABLE_AFTER_MS
       if (sender.silentMs(nowMs) > limitMs) unreachable.add(sender.peer.name)
     }
@@ -446,9 +466,10 @@ export class Replicas {
   }
 
   /**
-   * Returns the replicas that receive the writes of the slots `[from, to)` from now on: `replicas`,
-   * plus the temporary or leaving replicas that are still needed. Former replicas that are no
-   * longer needed are added to `unfollow`.
+   * Returns the members that will receive the writes of the slots `[from, to)` from now on. These
+   * are the newly chosen `replicas`, plus any current replicas that must be kept for now. The other
+   * current replicas are added to `unfollow`, so that the caller tells them to stop replicating
+   * these slots.
    */
   #keep(
     from: number,
@@ -462,12 +483,13 @@ export class Replicas {
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
       const follows = current && sender.state(from) !== ReplicaState.NotReplicated && !this.#unreachable.has(name)
-      // The last replica stays even if it is leaving, because writes in progress wait for its
-      // acknowledgement.
+      // A replica that is shutting down is kept if the slots would otherwise have no replica,
+      // because writes in progress wait for its acknowledgement.
       const isLast = sender.isLeaving && replicas.length === 0
       if (follows && (isLast || !this.#assignedInSync(from))) kept = [...kept, sender]
-      // A replica that has already switched to another primary also gets the unfollow frame,
-      // because it may still believe that this member streams the slots to it.
+      // The former replica is told that this member no longer streams these slots to it. It is told
+      // so even if it has already switched to another primary, because it may still list the slots
+      // as streamed by this member.
       else if (current) addToGroup(unfollow, sender, from, to)
     }
     return kept
@@ -483,8 +505,9 @@ export class Replicas {
         if (nowMs >= sender.compareAtMs(from) && this.#shouldHoldCopy(from, sender, nowMs)) compared.addRange(from, to)
         return
       }
-      // The replica has read the digest or the whole snapshot, and is still not in sync. So it
-      // needs a snapshot, or its snapshot has failed.
+      // The replica has processed the last step of the synchronization, and is still not in sync.
+      // If that step was the comparison of digests, the replica needs a snapshot. If it was a
+      // snapshot, the snapshot has failed.
       for (let slot = from; slot < to; slot++) {
         if (state === ReplicaState.Comparing) snapshots.begin(slot)
         else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
@@ -496,13 +519,16 @@ export class Replicas {
   }
 
   /**
-   * Anti-entropy: compares the next in-sync slots of each replica. A replica that differs is no
-   * longer in sync, and receives a snapshot like a new one.
+   * Runs one step of anti-entropy: sends each replica the digests (checksums) of the next few slots
+   * that it has in sync. If a replica finds that its copy differs, it reports the slot as out of
+   * sync and receives a snapshot.
    */
   compareInSync(nowMs: number): void {
     const { store, table } = this.#context
-    // Comparisons pause while the store removes invalidated entries, because a digest would have to
-    // read its whole slot. They pause as long again afterwards, because replicas may be slower.
+    // Anti-entropy pauses while the store is removing invalidated entries, because computing a
+    // digest would then require a scan of the whole slot. When the store has finished, the pause
+    // continues for about as long again, because the replicas may be slower at removing the
+    // entries.
     this.#skippedBeats = store.hasHiddenEntries
       ? Math.min(MAX_SKIPPED_BEATS, this.#skippedBeats + 1)
       : Math.max(0, this.#skippedBeats - 1)
@@ -523,7 +549,8 @@ export class Replicas {
   }
 
   /**
-   * Writes the digests of the slots into the stream. The replica compares them at this position.
+   * Sends the digests (checksums) of the slots in the replication stream. The replica reads them
+   * after exactly the same writes, so it can compare them with the digests of its own copies.
    */
   #compare(sender: ReplicationSender, slots: SlotSet): void {
     for (const [term, compared] of this.#context.table.byTerm(slots))
@@ -534,7 +561,10 @@ export class Replicas {
     return Array.from(slots, (slot) => ({ slot, digest: digestOf(this.#context.store, slot) }))
   }
 
-  /** Ends the snapshots of the slots with an in-sync frame, whose digests the replica verifies. */
+  /**
+   * Sends the frame that marks the end of the slots' snapshots. The frame has the digest (checksum)
+   * of each slot, which the replica uses to verify its copy.
+   */
   #writeInSync(sender: ReplicationSender, slots: SlotSet): void {
     sender.setStates(slots, ReplicaState.SnapshotSent)
     sender.noteStateFrame(slots)
@@ -543,9 +573,10 @@ export class Replicas {
   }
 
   /**
-   * Whether the replica should get a complete copy of the slot, not only new writes. That is true
-   * for an assigned replica. For any other replica, it is true only if this member is leaving, no
-   * replica is ready to take the slot over, and this replica is the slot's preferred owner.
+   * Whether the replica should get a complete copy of the slot, and not only the new writes. A
+   * replica that is assigned to the slot always should. A temporary replica should only if this
+   * member needs it as a successor: this member is leaving, no replica is ready to take the slot
+   * over, and this replica is the slot's preferred owner.
    */
   #shouldHoldCopy(slot: number, sender: ReplicationSender, nowMs: number): boolean {
     if (this.#assignments.of(slot).assignedReplicas.includes(sender)) return true
@@ -558,8 +589,8 @@ export class Replicas {
 
   #assignedInSync(slot: number): boolean {
     const { assignedReplicas: assigned, isFullyAssigned } = this.#assignments.of(slot)
-    // A slot with too few assigned replicas does not count as in sync, so that its temporary and
-    // leaving replicas are kept.
+    // If the slot has fewer assigned replicas than configured, the result is false. The slot then
+    // keeps its temporary replicas and those that are shutting down.
     if (!isFullyAssigned) return false
     for (const sender of assigned) if (sender.state(slot) !== ReplicaState.InSync) return false
     return true

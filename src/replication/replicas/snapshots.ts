@@ -1,11 +1,14 @@
 /**
- * Snapshots for one replica: send the entries of whole slots in its replication stream.
+ * Snapshots: copies all entries of a slot to one replica, through the replication stream to that
+ * replica.
  *
  * A slot is read in parts while writes go on. The parts and the writes share one stream, so an
- * eviction never overtakes the entry that it removes. After the last part, the copy is equal.
+ * eviction never overtakes the entry that it removes. After the last part, the replica's copy
+ * equals the primary's.
  *
- * Each turn writes at most one part, and `SNAPSHOT_WINDOW_PARTS` are in flight, so writes wait
- * behind them for a few milliseconds. A snapshot pauses while the replica has no free memory.
+ * At most one part is sent per turn of the event loop, and at most `SNAPSHOT_WINDOW_PARTS` are
+ * unacknowledged. So new writes queue behind snapshot data for only a few milliseconds. A snapshot
+ * pauses while the replica has no free memory.
  */
 import { coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -28,8 +31,8 @@ export interface SnapshotTotals {
 interface Job {
   readonly slot: number
   /**
-   * When the slot entered the state `SendingSnapshot`, in monotonic ms. The time distinguishes this
-   * job from a later snapshot of the same slot.
+   * When the snapshot of the slot was started, in monotonic ms. The time tells this snapshot apart
+   * from a later snapshot of the same slot.
    */
   readonly sinceMs: number
   /** Where the scan of the slot continues. `null` before the first part. */
@@ -105,9 +108,9 @@ export class Snapshots {
   #writePart(): boolean {
     const { discards, store } = this.#context
     const sender = this.#sender
-    // Backpressure: wait while the replica has no memory for snapshots. If evictions cannot free
-    // memory there, waiting would never end. One part is then sent anyway, so that the replica can
-    // decline the snapshot.
+    // Backpressure: the snapshot waits while the replica has no memory for it. But if evictions
+    // cannot free any memory on the replica, the wait would never end. In that case, one part of
+    // the snapshot is sent anyway, so that the replica can decline the snapshot.
     if (sender.memory.snapshotBytes <= 0 && (sender.memory.roomBytes > 0 || this.#partsInFlight > 0)) return false
     let [entries, bytes, reads] = [0, 0, 0]
     const isFull = (): boolean =>
@@ -133,8 +136,9 @@ export class Snapshots {
         job.position = store.scanSlot(job.slot, job.position, add, MAX_SNAPSHOT_ENTRIES_READ)
         frames.endSnapshot()
       })
-      // The scan also has to read the invalidated entries that it skips, so all entries of the slot
-      // count towards `MAX_SNAPSHOT_ENTRIES_READ`.
+      // If the store holds invalidated entries, the scan may have read many entries only to skip
+      // them. So all entries of the slot are counted towards the limit of reads per turn of the
+      // event loop (`MAX_SNAPSHOT_ENTRIES_READ`).
       reads += 1 + (store.hasHiddenEntries ? store.slotEntries(job.slot) : 0)
       if (job.position !== null) break
       this.#jobs.delete(job)

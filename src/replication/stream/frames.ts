@@ -33,7 +33,10 @@ export const FrameType = {
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
-/** The header of a message: epoch, sequence, last sequence, stamp. */
+/**
+ * The size of a stream message's header. Its fields are the stream's epoch, the message's sequence
+ * number, the last sequence number, and the primary's timestamp.
+ */
 export const MESSAGE_HEADER_BYTES = 4 + 6 + 6 + 8
 /** The size of a frame's header: its type and its length. */
 export const FRAME_HEADER_BYTES = 5
@@ -41,25 +44,27 @@ export const FRAME_HEADER_BYTES = 5
 export interface DigestCheck {
   readonly slot: number
   /**
-   * The digest of the primary's copy of the slot. `null` while the primary is still removing
-   * invalidated entries from a large slot. Each copy removes them at a different time, so the
-   * digests could not be compared.
+   * The digest (checksum) of the primary's copy of the slot. It is `null` if the slot is large and
+   * the primary is still removing invalidated entries. Members remove those entries at different
+   * times, so their digests would not match.
    */
   readonly digest: { readonly high: number; readonly low: number } | null
 }
 
-/**
- * The progress report of the primary, which is the last part of each stream message and heartbeat.
- */
+/** The status fields that the primary appends to each stream message and heartbeat. */
 export interface Progress {
   /**
-   * The send time in the latest acknowledgement that the primary has read, echoed back to the
-   * replica. The time is in the replica's monotonic ms, and 0 before the first acknowledgement.
+   * Each acknowledgement from the replica carries the time at which it was sent. The primary
+   * returns the latest such time in this field, which tells the replica how current its copies are.
+   * The time is in the replica's monotonic ms, and is 0 before the first acknowledgement.
    */
   readonly echo: number
   /** Whether the stream has reported all key changes since the replica asked for them. */
   readonly hasChanges: boolean
-  /** Whether the sender waits for the acknowledgement, so that the replica must not delay it. */
+  /**
+   * Whether the primary is waiting for the acknowledgement of this message. If so, the replica must
+   * not delay the acknowledgement.
+   */
   readonly isAwaited: boolean
   /**
    * The search indexes that the sender's store uses (`Store.usedIndexes`), so that the replica
@@ -96,12 +101,16 @@ export class FrameWriter {
   /** The frames of the message, after space that is reserved for its header. */
   readonly #writer = new ByteWriter()
   /**
-   * Key changes and reads are collected separately, so that the entry frames stay consecutive and
-   * the replica can look them up in one batch.
+   * The notifications of key changes and of reads are collected in buffers of their own, and
+   * appended at the end of the message. That keeps the frames with entries consecutive, so that the
+   * replica can look up their keys in one batch.
    */
   readonly #changes = new ByteWriter(1024)
   readonly #accesses = new ByteWriter(1024)
-  /** The offsets at which the bodies of the latest atomic unit and snapshot frame begin. */
+  /**
+   * The offsets in the message at which the bodies of two open frames begin: the frame for the
+   * writes of a transaction or script, and the frame for a part of a snapshot.
+   */
   #unitAt = 0
   #snapshotAt = 0
 
@@ -114,8 +123,8 @@ export class FrameWriter {
   }
 
   /**
-   * Adds a key change for a member that observes this one. A `null` entry means that any key may
-   * have changed.
+   * Adds the notification of a key change, for a member that has asked for this member's key
+   * changes. A `null` entry means that any key may have changed.
    */
   change(entry: Entry | null, event: number): void {
     const { key, keyStart, keyEnd, origin } = entry ?? NO_ENTRY
@@ -131,8 +140,9 @@ export class FrameWriter {
   }
 
   /**
-   * Adds a read of an entry, with its access mark (the time of the access and the number of
-   * reuses).
+   * Adds the notification that an entry was read, so that the replica ranks the entry for eviction
+   * as the primary does. `accessMark` encodes the time of the read and how often the entry has been
+   * reused.
    */
   access({ key, keyStart, keyEnd }: Entry, accessMark: number): void {
     this.#accesses
@@ -185,7 +195,10 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** Begins the frame of an atomic unit. The frames until `endUnit` are nested in it. */
+  /**
+   * Begins the frame for the writes of one transaction or script (an atomic unit). All frames that
+   * are added until `endUnit` are nested in it.
+   */
   beginUnit(): void {
     this.#unitAt = this.#begin(FrameType.Unit)
   }
@@ -195,17 +208,17 @@ export class FrameWriter {
   }
 
   /**
-   * Adds a frame without effect. Its acknowledgement confirms that the replica follows this
-   * primary.
+   * Adds a frame that changes nothing. The replica's acknowledgement of it proves that the replica
+   * still accepts this member as the primary.
    */
   noOp(): void {
     this.#end(this.#begin(FrameType.NoOp))
   }
 
   /**
-   * Tells the replica to follow this primary for the slots in `checks`. `fresh` means that the
-   * primary has not written anything under `term` yet, so a copy that was up to date when the term
-   * began has missed no write.
+   * Adds a frame that tells the replica to start replicating the slots in `checks` from this
+   * primary. `fresh` means that the primary has not written anything under `term` yet. In that
+   * case, a copy that was up to date when the term began has missed no write.
    */
   follow(term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
     this.#termAndChecks(FrameType.Follow, term, checks, fresh)
@@ -299,11 +312,14 @@ export function heartbeat(epoch: number, last: number, stamp: Stamp, progress: P
   return encodeProgress(encodeStamp(writer, stamp), progress).toBuffer()
 }
 
-/** What a replica reports about the slots that it follows. */
+/** A replica's report to a primary about the state of the slots that this primary streams to it. */
 export interface ReplicaStatus {
   /** The slots of this primary that the replica has in sync. */
   readonly complete: SlotSet
-  /** The streamed slots that have another owner, as far as the replica knows. */
+  /**
+   * The slots that this primary streams to the replica, but for which the replica knows a different
+   * primary.
+   */
   readonly otherPrimary: SlotSet
 }
 
@@ -318,8 +334,8 @@ export interface StreamAck {
   /** The state of the replica's copies. `null` if it is unchanged since the last report. */
   readonly status: ReplicaStatus | null
   /**
-   * The slots in which the replica has received writes that it does not have: it could not store
-   * them, or has since removed them for lack of memory.
+   * The slots for which the replica has lost writes that it received. Either it could not store the
+   * writes, or it has since removed them for lack of memory.
    */
   readonly refused?: SlotSet | null | undefined
   /** The slots whose snapshots the replica declines for now. */

@@ -1,11 +1,12 @@
 /**
  * Stream inbox: limits the time for which a member applies replication streams in one turn.
  *
- * A replica that is behind reads megabytes at once, and applying them takes hundreds of ms. So
- * messages wait here once the time budget of the turn is spent, and the streams are served round
- * robin. A waiting message is not acknowledged, so the sender's limit for unacknowledged bytes also
- * limits this queue (backpressure). A waiting message is applied even if its connection has closed,
- * because a primary that has crashed cannot send it again.
+ * A replica that is behind reads megabytes at once, and applying them takes hundreds of ms. So once
+ * a turn of the event loop has spent its allowed time on replication messages, further messages
+ * wait here, and the streams are served round robin. A waiting message is not acknowledged, so the
+ * sender's limit for unacknowledged bytes also limits this queue (backpressure). A waiting message
+ * is applied even if its connection has closed, because a primary that has crashed cannot send it
+ * again.
  *
  * Primaries do not wait for their replicas, so a replica that is always busy could fall behind
  * forever. To catch up, it spends up to `STREAM_SHARE` times as long on the streams as on its other
@@ -29,8 +30,8 @@ export class StreamInbox {
   /** The time spent on stream messages in this turn, in ms. */
   #spentMs = 0
   /**
-   * When the previous turn of the event loop stopped applying messages although some were still
-   * waiting, in monotonic ms. `null` if none were waiting.
+   * If the previous turn of the event loop ran out of time while replication messages were still
+   * waiting, this is when it stopped applying them, in monotonic ms. Otherwise it is `null`.
    */
   #pausedMs: number | null = null
   /**
@@ -75,8 +76,9 @@ export class StreamInbox {
 
   #endTurn(): void {
     const otherMs = this.#pausedMs === null ? 0 : this.#clock.now() - this.#pausedMs
-    // The time allowed for stream messages grows with the time that other work takes. The shorter
-    // of the last two turns is used, so that one unusually long turn is not made even longer.
+    // The time allowed for replication messages in this turn of the event loop is a multiple of the
+    // time that all other work takes. That work is measured over the last two turns, and the
+    // smaller value is used. So a single slow turn does not cause a second long one.
     const shareMs = Math.max(STREAM_TURN_MS, STREAM_SHARE * Math.min(otherMs, this.#lastOtherMs))
     this.#lastOtherMs = otherMs
     for (const [stream, messages] of this.#waiting) {

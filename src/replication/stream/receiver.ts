@@ -4,9 +4,9 @@
  * Frames are applied in order. Unless the primary waits for it, an acknowledgement is delayed by up
  * to `ACK_DELAY_MS`, and covers all messages until then.
  *
- * The receiver knows which slots the stream covers, its position (a stamp of the primary below
- * which nothing is missing) and when it last received anything. `ReceiverEvents` decides what the
- * frames mean for the copies.
+ * The receiver tracks which slots the stream carries, when it last received anything, and the
+ * stream's position. The position is a timestamp of the primary: all earlier writes have arrived.
+ * `ReceiverEvents` decides what the frames mean for the copies.
  *
  * Consecutive entries are looked up together before the first one is applied (`RequestBatch`).
  *
@@ -46,14 +46,20 @@ import type { MemoryReport } from './replica-memory.ts'
 export interface ReceiverEvents {
   /** Looks up the keys of the next entry frames together, before `entry` is called for each. */
   lookUpBatch(batch: RequestBatch): void
-  /** Applies entry `i` of the batch. Returns its slot if the entry was not stored, else -1. */
+  /**
+   * Stores the entry whose key is element `i` of the batch. Returns -1 on success, or the entry's
+   * slot number if the entry could not be stored.
+   */
   entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number
   /**
-   * Applies a delta to the value of an entry. Returns its slot if the entry was not stored, else
-   * -1.
+   * Changes the value of an entry by applying a command that the primary has sent (a delta).
+   * Returns -1 on success, or the entry's slot number if the result could not be stored.
    */
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
-  /** Calls `apply`, which applies the frames of an atomic unit. */
+  /**
+   * Runs `apply` as one atomic step of the store. `apply` applies the writes of one transaction or
+   * script.
+   */
   unit(apply: () => void): void
   dropped(receiver: ReplicationReceiver, entry: Entry, isConflict: boolean): void
   /**
@@ -108,15 +114,21 @@ export class ReplicationReceiver {
   #link: PeerLink | null = null
   #epoch = 0
   #applied = 0
-  /** The copies that this stream updates have every write of the primary with a lower stamp. */
+  /**
+   * The replication position of this stream, as a timestamp of the primary. The copies that the
+   * stream updates have received every write with an earlier timestamp.
+   */
   position: Stamp = ZERO_STAMP
-  /** The stamp of the message that is being applied. It becomes `position` afterwards. */
+  /**
+   * The primary's timestamp in the message that is being applied. Once the message is applied, it
+   * becomes the stream's `position`.
+   */
   messageStamp: Stamp = ZERO_STAMP
   lastHeardMs: number
   /**
-   * The slots with writes that this member could not store. `#refused` has those that are not yet
-   * reported to the primary. `#refusedOnLink` has all of them, and is reported again after a
-   * reconnect, because an acknowledgement may have been lost.
+   * Two sets of slots in which this member could not store a write. `#refused` has the slots that
+   * were not reported to the primary yet. `#refusedOnLink` also has those that were reported. It is
+   * sent again after a reconnect, because an earlier report may have been lost with the connection.
    */
   #refused: SlotSet | null = null
   #refusedOnLink: SlotSet | null = null
@@ -129,8 +141,8 @@ export class ReplicationReceiver {
   #evictBytes = 0
   readonly #reads = new ByteWriter(256)
   /**
-   * The copies have every write that the primary had made up to this time, in this member's
-   * monotonic ms.
+   * The copies that this stream updates have every write that the primary had made up to this time,
+   * in this member's monotonic ms.
    */
   upToDateAtMs = Number.NEGATIVE_INFINITY
   /**
@@ -138,18 +150,24 @@ export class ReplicationReceiver {
    * ms. `-Infinity` while the primary does not report changes.
    */
   changesUntilMs = Number.NEGATIVE_INFINITY
-  /** The progress frame of the current message. */
+  /** The status fields that the primary has appended to the message that is being applied. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
   #isStatusDoubted = false
-  /** The last status that was sent, and the position of the stream at that time. */
+  /**
+   * The last report that was sent to the primary about which copies are in sync, and the position
+   * of the stream at that time.
+   */
   #reported: { readonly status: ReplicaStatus; readonly epoch: number; readonly sequence: number } | null = null
   /**
    * When this member last sent an acknowledgement, and last asked for a heartbeat, in monotonic ms.
    */
   #ackedMs = Number.NEGATIVE_INFINITY
   #refreshedMs = Number.NEGATIVE_INFINITY
-  /** The timer that ends `holdAcknowledgements`. No acknowledgement is sent while it is set. */
+  /**
+   * While this timer is set, no acknowledgements are sent to the primary, because another member
+   * may be taking over its slots (`holdAcknowledgements`).
+   */
   #hold: Timer | null = null
   #wantsHeartbeat = false
   /** The sequence number of the last acknowledged message. */
@@ -190,8 +208,9 @@ export class ReplicationReceiver {
   }
 
   /**
-   * Schedules an acknowledgement that tells the primary which copies are in sync, but only if that
-   * differs from the last report. In a large cluster, most changes concern other primaries.
+   * Like `statusChanged`, schedules an acknowledgement that tells this primary which of its slots
+   * are in sync here. But nothing is sent if that state is unchanged since the last report. That is
+   * the usual case in a large cluster, where most changes concern the slots of other primaries.
    */
   statusMayHaveChanged(): void {
     this.#isStatusDoubted = true
@@ -200,7 +219,8 @@ export class ReplicationReceiver {
 
   /**
    * Stops acknowledging this primary's messages for `VOTE_MS`, because another member is about to
-   * take over its slots and could lack the newest writes.
+   * take over its slots. Without acknowledgements, the primary cannot confirm writes that its
+   * successor might lack.
    */
   holdAcknowledgements(): void {
     this.#hold?.cancel()
@@ -246,8 +266,9 @@ export class ReplicationReceiver {
       try {
         this.#frames(reader, false)
       } catch (error) {
-        // The rest of the message was not applied. Asking for the message again would only bring
-        // the same invalid bytes, so it is treated as lost, which is a gap in the stream.
+        // The message was malformed, and its remaining frames were not applied. Asking for it again
+        // would only bring the same invalid bytes. So the frames are treated as lost, which marks
+        // the copies as out of sync.
         this.#events.gap(this)
         throw error
       }
@@ -261,8 +282,8 @@ export class ReplicationReceiver {
   }
 
   /**
-   * Reports in the next acknowledgement that a write to the slot was not stored. Does nothing for
-   * slot -1.
+   * Notes that a write to the slot could not be stored, so that the next acknowledgement reports it
+   * to the primary. Does nothing if `slot` is -1, which the frame handlers return on success.
    */
   refuse(slot: number): void {
     if (slot < 0) return
@@ -305,16 +326,17 @@ export class ReplicationReceiver {
   }
 
   /**
-   * Whether the status of the copies must be reported to the primary again. The status is compared
-   * with the last report only if `statusMayHaveChanged` was called since the last check.
+   * Whether the primary must be told again which of its slots are in sync on this member. Comparing
+   * the state with the last report is skipped unless `statusMayHaveChanged` was called since the
+   * last check.
    */
   #hasNewStatus(): boolean {
     if (!this.#isStatusDoubted) return false
     this.#isStatusDoubted = false
     const reported = this.#reported
-    // If a message has arrived since the last report, the status is sent again even if it is
-    // unchanged. That message may have changed the state of a slot, and the primary then ignores
-    // all earlier reports about the slot.
+    // If a message has arrived since the last report of the in-sync slots, the report is repeated
+    // even if nothing has changed. That message may have asked the replica to compare or follow a
+    // slot, and the primary ignores all reports about the slot that were made before it.
     if (reported?.epoch !== this.#epoch || reported.sequence !== this.#applied) return true
     const { complete, otherPrimary } = this.#events.statusFor(this)
     return !complete.equals(reported.status.complete) || !otherPrimary.equals(reported.status.otherPrimary)
@@ -450,8 +472,9 @@ export class ReplicationReceiver {
 }
 
 /**
- * Fills `batch` with the key positions and frame ends of the next complete entry frames. Returns
- * their number.
+ * Scans the consecutive entry frames at the reader's position without consuming them, so that their
+ * keys can be looked up together. Stores in `batch` where each key is and where each frame ends.
+ * Returns the number of frames.
  */
 function readAhead({ buffer, at, remaining }: ByteReader, batch: RequestBatch): number {
   const end = at + remaining

@@ -1,29 +1,36 @@
 /**
  * Replica memory: what a primary knows about the memory of one replica.
  *
- * Each acknowledgement reports the free memory after the acknowledged messages, like the receive
- * window of TCP. The primary subtracts what the later messages will add, and adds what they free.
+ * Each acknowledgement reports how much memory the replica has free, like the receive window of
+ * TCP. Messages that are not acknowledged yet are missing from that figure. So the primary corrects
+ * it by the memory that those messages will use or free.
  */
 
-/** A replica's report of its memory. The numbers of bytes are negative if it is over a limit. */
+/**
+ * A replica's report of its free memory. A number of bytes is negative if the replica is already
+ * over the corresponding limit.
+ */
 export interface MemoryReport {
   /** The bytes that can be added without an eviction. */
   readonly freeBytes: number
   /** The bytes that can be added if all evictable entries are evicted. See `Store.roomBytes`. */
   readonly roomBytes: number
-  /** The bytes that snapshots may add. */
+  /** The number of bytes of snapshot data that the replica can still accept. */
   readonly snapshotBytes: number
   /** Whether the replica's store exceeds its memory limit. See `Store.isOverLimit`. */
   readonly isOverLimit: boolean
   /**
-   * When the previous access epoch of the replica's store began, in ms since 1970. Stores divide
-   * time into epochs to rank entries for eviction. The primary keeps its epochs in step with the
-   * replica's, so that both rank entries alike.
+   * Each store divides time into periods, called epochs, and ranks entries for eviction by the
+   * epoch of their last access. This is the time at which the replica's previous epoch began, in ms
+   * since 1970. The primary keeps its own epochs in step with it, so that both rank entries alike.
    */
   readonly previousEpochMs: number
 }
 
-/** The net memory that all frames up to a position of the stream add to the replica, in bytes. */
+/**
+ * A running total of the memory that a replication stream has added to the replica, in bytes.
+ * Writes increase the total, and removals decrease it.
+ */
 export interface Growth {
   readonly bytes: number
   /** The part of `bytes` in entries that may not be evicted. */
@@ -60,7 +67,10 @@ export class ReplicaMemory {
     return this.#report.isOverLimit
   }
 
-  /** The net memory that all frames so far add to the replica. */
+  /**
+   * The net number of bytes that all frames written to the stream so far add to the replica's
+   * memory.
+   */
   get growth(): Growth {
     return { bytes: this.#bytes, protectedBytes: this.#protectedBytes }
   }
@@ -79,9 +89,9 @@ export class ReplicaMemory {
   }
 
   /**
-   * Called when the replica acknowledges a message. `growth` is the memory that all frames up to
-   * that message add. The replica's own reports include this memory from now on, so it is no longer
-   * subtracted from them.
+   * Called when the replica acknowledges a message. `growth` is the total memory that the stream
+   * has added to the replica up to that message. The replica's reports of its free memory now
+   * account for that memory, so the primary stops subtracting it from them.
    */
   acknowledged(growth: Growth): void {
     this.#acknowledged = growth

@@ -1,16 +1,17 @@
 /**
  * Replication sender: the stream from this member, as primary, to one process of a replica.
  *
- * The frames of one turn, up to 64 KiB, form a message with a sequence number. Sending a message
- * costs as much CPU time as dozens of writes, so a busy stream collects frames for `COLLECT_MS`,
- * unless a caller waits for an acknowledgement.
+ * Each write becomes a frame. The frames of one turn of the event loop, up to 64 KiB, form a
+ * message with a sequence number. Sending a message costs as much CPU time as dozens of writes, so
+ * a busy stream collects frames for `COLLECT_MS`, unless a caller waits for an acknowledgement.
  *
  * Messages are kept until they are acknowledged, so a stream continues after a short interruption.
  * If the backlog exceeds its limit, it is dropped, a new epoch begins, and the copies are compared
  * again. At most `STREAM_WINDOW_BYTES` are in flight, so a slow replica costs only the memory of
  * its backlog.
  *
- * The writes of an atomic unit are one frame, however large, so no message ends between them.
+ * All writes of a transaction or script (an atomic unit) are nested in one frame, however large. So
+ * they always travel in the same message.
  */
 
 import assert from 'node:assert/strict'
@@ -59,9 +60,10 @@ export const ReplicaState = {
 export type ReplicaState = (typeof ReplicaState)[keyof typeof ReplicaState]
 
 /**
- * The states that may follow each state, besides `NotReplicated`, which may follow all. A replica
- * can report at any step that it is in sync. A failed snapshot and a copy that is no longer in sync
- * start again at `Streaming`.
+ * The allowed transitions of a slot's state at a replica. In addition, every state may change to
+ * `NotReplicated`. `InSync` may follow every step, because the replica can report at any time that
+ * it is in sync. After a failed snapshot, or when a copy falls out of sync, the slot starts again
+ * at `Streaming`.
  */
 const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
   [ReplicaState.NotReplicated]: [ReplicaState.Streaming],
@@ -73,8 +75,8 @@ const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
 }
 
 /**
- * The time span that `spanMs` returns for a replica that is in sync. It is infinite, because such a
- * replica has all writes, however old.
+ * The method `spanMs` returns how far back a replica has every write of a slot. This is its result
+ * for an in-sync replica, which has all writes, however old.
  */
 export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
 
@@ -95,9 +97,9 @@ const ALL_SLOTS = -1
 interface AckWaiter {
   readonly sequence: number
   /**
-   * The slot of the awaited write. The wait fails if this member loses that slot. The value is
-   * `ALL_SLOTS` if the wait is not for one slot, or if the slot was handed over in a planned
-   * transfer.
+   * The slot of the awaited write. The wait fails if this member stops being primary of that slot.
+   * The value is `ALL_SLOTS` if no change of primary can fail the wait: either the wait is not for
+   * one slot, or the slot was handed over in a planned transfer.
    */
   slot: number
   readonly done: (arrival: Arrival) => void
@@ -113,13 +115,14 @@ interface Waiting {
 
 export interface SenderEvents {
   /**
-   * Returns a number above all epochs that this member has used for any replica, so that replicas
-   * can tell old streams from new ones.
+   * Returns a new epoch number, which a replication stream takes whenever it starts or starts over.
+   * The number is higher than all epochs that this member has used before, so that replicas can
+   * tell a restarted stream from an old one.
    */
   nextEpoch(): number
   /**
-   * Called when the stream has dropped its backlog and starts over. The replica then follows no
-   * slot.
+   * Called when the stream has dropped its unacknowledged messages and starts over. From then on,
+   * no slot counts as replicated to this replica.
    */
   reset(sender: ReplicationSender): void
   /** Called when the replica reports that it follows another primary for some slots. */
@@ -129,8 +132,9 @@ export interface SenderEvents {
   /** Called when the replica is short of memory, and asks this primary to evict `bytes`. */
   evictionRequested(sender: ReplicationSender, bytes: number): void
   /**
-   * Called when the replica reports when its previous access epoch began. Stores use these epochs
-   * to rank entries for eviction. See `MemoryReport.previousEpochMs`.
+   * Called when the replica reports the start time of its previous access epoch. Stores divide time
+   * into such epochs to rank entries for eviction, and the primary keeps its epochs in step with
+   * the replica's.
    */
   epochReported(previousMs: number): void
   /** Called when the replica reports that it has served a read of the key `buffer[start, end)`. */
@@ -148,16 +152,18 @@ export class ReplicationSender {
   /** By slot: since when the replica has been sent every write, in monotonic ms. */
   readonly #followedMs = new SlotNumbers()
   /**
-   * By slot: the sequence number of the message with the last frame that changed its state. The
-   * replica's reports about the slot count only once it has acknowledged that message.
+   * By slot: the sequence number of the last message that changed how the replica replicates the
+   * slot, such as a request to compare it. The replica's reports about the slot are ignored until
+   * it has acknowledged that message, because they are outdated.
    */
   readonly #stateFrameSequence = new SlotNumbers()
   readonly #clock: Clock
   readonly #hybrid: HybridClock
   readonly #unit: AtomicUnit
   /**
-   * Whether the frame of an atomic unit is being written. `too large` means that its writes exceed
-   * the backlog limit, and are discarded.
+   * The state of the frame that collects the writes of a transaction or script. `open` means that
+   * such a frame is being written. `too large` means that the writes have exceeded the limit for
+   * the stream's backlog, so they are discarded and the stream will start over.
    */
   #unitFrame: 'none' | 'open' | 'too large' = 'none'
   readonly #events: SenderEvents
@@ -169,17 +175,20 @@ export class ReplicationSender {
   /** The callers that wait for an acknowledgement, in ascending order of their sequence numbers. */
   readonly #ackWaiters = new Set<AckWaiter>()
   /**
-   * The keys, as latin1 strings, whose whole entry was sent while the replica was not in sync. The
-   * replica has these entries now, so later writes to them can be sent as deltas.
+   * The keys, as latin1 strings, whose complete value has been sent to the replica while it was not
+   * in sync. The replica has these values now, so later writes to these keys can be sent as deltas.
    */
   readonly #sentWhole = new Set<string>()
   /**
-   * The slots that this member has just lost. Callers that wait for an acknowledgement of a write
-   * to one of these slots have yet to be told that the write failed.
+   * The slots of which this member has just stopped being primary. Some writes to these slots may
+   * still be waiting for the replica's acknowledgement, and must be failed.
    */
   #lost: SlotSet | null = null
   #link: PeerLink | null = null
-  /** Whether the replica has reported on this connection where the stream must continue. */
+  /**
+   * Whether the replica has said, on the current connection, which message it needs next. No
+   * messages are sent before that.
+   */
   #resumed = false
   #epoch: number
   #nextSequence = 1
@@ -189,32 +198,38 @@ export class ReplicationSender {
   #inFlightBytes = 0
   lastAckMs = Number.NEGATIVE_INFINITY
   /**
-   * When the replica sent its latest acknowledgement, by its own clock. Each message echoes this
-   * time.
+   * When the replica sent its latest acknowledgement, by the replica's own clock. Each message
+   * returns this time to the replica, which uses it to tell how current its copies are.
    */
   #echo = 0
   /** Whether the replica's member wants reports of all key changes. */
   isObserver = false
   readonly memory = new ReplicaMemory()
   /**
-   * Whether the replica is shutting down. `Replicas` sets this flag when it adds the members that
-   * replace the replica.
+   * Whether the replica is shutting down. `Replicas` sets this flag at the same time as it chooses
+   * other members to replace this replica.
    */
   isLeaving = false
   /**
-   * Whether the replica was silent for `SILENT_MS` and has not caught up since. `noteSilence`
-   * updates this.
+   * Whether the replica counts as unresponsive. The flag is set when the replica has acknowledged
+   * nothing for `SILENT_MS`, and is cleared when it has caught up. `noteSilence` updates it.
    */
   isSilent = false
   /** When the backlog was last dropped, in monotonic ms. */
   #droppedMs = Number.NEGATIVE_INFINITY
-  /** Period of heartbeats in ms, unless the replica observes key changes. `Replicas` sets it. */
+  /**
+   * The interval between heartbeats in this stream, in ms. `Replicas` sets it. If the replica has
+   * asked for this member's key changes, the shorter `BEAT_MS` applies instead.
+   */
   quietBeatMs: number = BEAT_MS
   /** When the first frame of the next message was written, in monotonic ms. */
   #collectingSinceMs: number | null = null
   /** When the last message was finished, in monotonic ms. */
   #finishedMs = Number.NEGATIVE_INFINITY
-  /** The sequence number up to which the replica was asked to acknowledge without a delay. */
+  /**
+   * The highest sequence number for which the replica has been asked to send its acknowledgement
+   * without the usual delay.
+   */
   #awaitedSequence = 0
   readonly #flushAtEndOfTurn: () => void
   readonly #flushLater: () => void
@@ -255,17 +270,18 @@ export class ReplicationSender {
   }
 
   /**
-   * Backpressure: whether writes of large values should wait for this replica. They never wait for
-   * a silent replica.
+   * Whether this replica has so many unacknowledged bytes that writes of large values should wait
+   * (backpressure). Always false for a replica that has stopped responding, so that it cannot block
+   * writes.
    */
   get isCongested(): boolean {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
   /**
-   * The bytes that the replica can store without an eviction. `Infinity` while the replica does not
-   * respond, so that its outdated report causes no evictions. A substitute receives the writes in
-   * that time.
+   * The bytes that the replica can store without an eviction. While the replica does not respond,
+   * the result is `Infinity`. Otherwise this primary would evict entries based on an outdated
+   * figure for the replica's memory.
    */
   get freeBytes(): number {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.freeBytes
@@ -281,18 +297,18 @@ export class ReplicationSender {
   }
 
   /**
-   * How much longer than `BEAT_MS` the heartbeat period of this stream is, in ms. An idle replica
-   * has nothing to acknowledge between heartbeats, so this extra time does not count as silence of
-   * the replica.
+   * The extra time for which an idle replica may be silent, in ms. Timeouts assume a heartbeat
+   * every `BEAT_MS`, but this stream may send heartbeats less often. The replica has nothing to
+   * acknowledge between them, so the difference between the two intervals is not held against it.
    */
   get quietMs(): number {
     return this.isObserver ? 0 : this.quietBeatMs - BEAT_MS
   }
 
   /**
-   * The time from which the replica counts as silent, in monotonic ms. That is the time of its last
-   * acknowledgement, or somewhat later if it had nothing to acknowledge then. `-Infinity` before
-   * its first acknowledgement.
+   * The time from which the replica's silence is measured, in monotonic ms. It is the time of the
+   * replica's last acknowledgement, or somewhat later if the replica had nothing more to
+   * acknowledge. It is `-Infinity` before the first acknowledgement.
    */
   get heardMs(): number {
     const askedMs = Math.max(this.lastAckMs, this.#waiting[0]?.sinceMs ?? Number.POSITIVE_INFINITY)
@@ -314,7 +330,10 @@ export class ReplicationSender {
     return this.isSilent !== wasSilent
   }
 
-  /** Whether the backlog was dropped since the last acknowledgement. */
+  /**
+   * Whether this stream has dropped its unacknowledged messages since the replica's last
+   * acknowledgement, because they exceeded the size limit.
+   */
   get hasLostBacklog(): boolean {
     return this.#droppedMs > this.lastAckMs
   }
@@ -351,9 +370,9 @@ export class ReplicationSender {
   readonly #stateRangeEnd: RangeEnd = (from, to) => sameNumberUntil(this.#states, from, to)
 
   /**
-   * Returns the end of a range of slots that begins at `from`, and in which all slots have the same
-   * `state`, `sinceMs`, `compareAtMs` and `hasReadStateFrame`. The end is exclusive, and at most
-   * `to`.
+   * Returns the end of the range of slots that have the same replication state at this replica as
+   * slot `from`. The slots must also agree in `sinceMs`, `compareAtMs` and `hasReadStateFrame`. The
+   * end is exclusive, and at most `to`.
    */
   readonly rangeEnd: RangeEnd = (from, to) => {
     const end = this.#stateRangeEnd(from, this.sinceMs.rangeEnd(from, to))
@@ -429,10 +448,10 @@ export class ReplicationSender {
   }
 
   /**
-   * Stops streaming a slot that this member no longer owns. Writes to the slot that still wait for
-   * an acknowledgement will fail, even if the replica has them, except after a planned transfer
-   * (`keepWaiters`). To keep this call O(1), those writes are failed later, before the next
-   * acknowledgement is processed.
+   * Stops streaming a slot of which this member is no longer primary. Writes to the slot that still
+   * wait for an acknowledgement will fail, even if the replica has them. A planned transfer
+   * prevents that by calling `keepWaiters` first. To keep this method O(1), the writes are not
+   * failed here, but before the next acknowledgement is processed.
    */
   stopReplicating(slot: number): void {
     this.setState(slot, ReplicaState.NotReplicated)
@@ -443,14 +462,17 @@ export class ReplicationSender {
   }
 
   /**
-   * Records that the next message changes the state of these slots, so that older reports of the
-   * replica about them are ignored.
+   * Records that the next message changes how the replica replicates these slots. Reports about the
+   * slots that the replica has sent before reading that message will be ignored as outdated.
    */
   noteStateFrame(slots: SlotSet): void {
     forEachRange(slots, this.#stateRangeEnd, (from, to) => this.#stateFrameSequence.fill(this.#nextSequence, from, to))
   }
 
-  /** Whether the replica has acknowledged the last frame about the slot's state. */
+  /**
+   * Whether the replica has acknowledged the last message that changed how it replicates the slot,
+   * such as a request to compare the slot.
+   */
   hasReadStateFrame(slot: number): boolean {
     return this.#ackedSequence >= this.#stateFrameSequence.get(slot)
   }
@@ -474,8 +496,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Calls `done` once when the replica has all writes of the slot so far, or at once if it does not
-   * follow the slot. Returns a function that ends the wait.
+   * Waits until the replica has acknowledged all writes to the slot so far, and then calls `done`
+   * once with the outcome. If the slot is not streamed to this replica, `done` is called at once
+   * with `void`. Returns a function that cancels the wait.
    */
   onAcknowledged(slot: number, done: (arrival: Arrival) => void): () => void {
     if (this.#closed || this.#states[slot] !== ReplicaState.NotReplicated) return this.onAllAcknowledged(done, slot)
@@ -484,8 +507,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Calls `done` once when the replica has applied everything streamed so far, for all slots.
-   * Returns a function that ends the wait.
+   * Waits until the replica has acknowledged everything that was streamed to it so far, in any
+   * slot, and then calls `done` once with the outcome. Returns a function that cancels the wait.
    */
   onAllAcknowledged(done: (arrival: Arrival) => void, slot: number = ALL_SLOTS): () => void {
     this.#rejectLost()
@@ -502,9 +525,10 @@ export class ReplicationSender {
   }
 
   /**
-   * Called before slots are transferred to another member. Writes to these slots keep waiting for
-   * their acknowledgement instead of failing. They reach the replica before the transfer record, so
-   * the acknowledgement is still valid.
+   * Called before slots are transferred to another member. Writes that wait for an acknowledgement
+   * normally fail when this member stops being their primary, but writes to these slots keep
+   * waiting. That is safe, because the replica receives them before the record that hands the slots
+   * over.
    */
   keepWaiters(slots: SlotSet): void {
     for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = ALL_SLOTS
@@ -541,7 +565,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Tells the replica of a read, with the entry's new access mark, so that it knows the hot keys.
+   * Tells the replica that the entry was read, so that the replica also knows which keys are hot.
+   * `accessMark` encodes the time of the read and how often the entry has been reused.
    */
   writeAccess(entry: Entry, accessMark: number): void {
     if (this.#closed) return
@@ -550,8 +575,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Reports a key change to an observing member. A `null` entry means that any key may have
-   * changed.
+   * Reports a key change to the replica, which has asked for this member's key changes. A `null`
+   * entry means that any key may have changed.
    */
   writeChange(entry: Entry | null, event: number): void {
     if (this.#closed) return
@@ -562,7 +587,10 @@ export class ReplicationSender {
     this.#flushAtEndOfTurn()
   }
 
-  /** Sends the next message now, unless it would end within an atomic unit. */
+  /**
+   * Sends the collected frames as a message now. Does nothing in the middle of a transaction or
+   * script, because its writes must travel in one message.
+   */
   flush(): void {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
   }
@@ -592,7 +620,8 @@ export class ReplicationSender {
   #finish(): void {
     if (this.#unitFrame !== 'none') return
     const sequence = this.#nextSequence++
-    // Each message gets a new stamp, which is above all writes in it and below all later ones.
+    // Each message gets a new timestamp. It is later than the timestamps of all writes in the
+    // message, and earlier than those of all future writes.
     const stamp = this.#hybrid.next()
     const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#pool)
     this.#finishedMs = this.#clock.now()
@@ -604,7 +633,7 @@ export class ReplicationSender {
     else this.#pump()
   }
 
-  /** Builds the progress report that ends the next message or heartbeat. */
+  /** Builds the status fields that are appended to the next message or heartbeat. */
   #progress(): Progress {
     const isAwaited = this.#ackWaiters.size > 0
     if (isAwaited) this.#awaitedSequence = this.lastSequence
@@ -612,8 +641,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Sends a heartbeat. Its stamp tells the replica that it has all writes below that stamp, so
-   * pending frames are sent first.
+   * Sends a heartbeat. The timestamp in a heartbeat tells the replica that it has received all
+   * earlier writes. So any collected frames are sent first, to make that true.
    */
   sendHeartbeat(): void {
     const sentBefore = this.#sentSequence
@@ -622,8 +651,9 @@ export class ReplicationSender {
     // If the flush has just sent the latest message, that message serves as the heartbeat.
     if (this.#sentSequence > sentBefore && this.#sentSequence === last) return
     if (!this.isOpen) return
-    // If the stream has had no message yet, the heartbeat reuses the current stamp. A member that
-    // has just started may not create new stamps until its clock has settled.
+    // If the stream has had no message yet, the heartbeat carries the clock's current timestamp
+    // instead of a new one. The reason is that this member may have just started, and may not
+    // create timestamps until it has compared its clock with the other members.
     const stamp = last === 0 ? this.#hybrid.current() : this.#hybrid.next()
     this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#progress()))
   }
@@ -655,8 +685,9 @@ export class ReplicationSender {
       this.#inFlightBytes = 0
     }
     this.#rejectLost()
-    // The replica's status is handled before the waiting writes are confirmed. If the status says
-    // that the replica follows another primary, this acknowledgement must not confirm them.
+    // The replica's report about its slots is processed before any waiting writes are confirmed.
+    // The report may say that the replica now has a different primary for a slot, and writes to
+    // that slot must then fail instead of being confirmed.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
     for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
     for (const slot of ack.declined ?? [])
@@ -673,8 +704,8 @@ export class ReplicationSender {
     if (ack.observes !== this.isObserver) {
       this.isObserver = ack.observes === true
       this.#events.observerChanged(this)
-      // A replica that has just asked for key changes waits for a message that confirms that they
-      // are now reported, so a heartbeat is sent at once.
+      // The replica has just asked for this member's key changes, and waits for a message that
+      // confirms the subscription. So a heartbeat is sent at once.
       this.sendHeartbeat()
     } else if (ack.wantsHeartbeat) this.sendHeartbeat()
   }
@@ -722,7 +753,8 @@ export class ReplicationSender {
   }
 
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
-    // Only the slots whose reported state differs from the known one are examined.
+    // Only the slots for which the replica reports a different state than this primary has recorded
+    // are examined.
     const followsOther = this.#reported(otherPrimary.copy().retainAll(this.slots), sequence)
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
     const lost = this.#reported(this.inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
@@ -735,8 +767,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Selects the slots for which the replica's status report is up to date. The report was sent
-   * after the message `sequence`, so it is outdated for slots whose state a later message changes.
+   * Returns those of `slots` for which the replica's status report is still valid. The replica sent
+   * the report after reading the message `sequence`. If a later message has changed a slot's state,
+   * the report is outdated for that slot.
    */
   #reported(slots: SlotSet, sequence: number): SlotSet {
     return filterRanges(slots, this.rangeEnd, (slot) => this.#stateFrameSequence.get(slot) <= sequence)

@@ -1,6 +1,7 @@
 /**
- * A number for each slot, 0 until it is set. Memory is allocated in pages, because in a large
- * cluster a stream has only a few of the slots.
+ * A sparse array with one number for each slot, which is 0 until it is set. Memory is allocated in
+ * pages on demand, because in a large cluster each replication stream carries only a few of the
+ * slots.
  */
 const PAGE_BITS = 6
 const PAGE_SLOTS = 1 << PAGE_BITS

@@ -1,8 +1,9 @@
 /**
  * Slot streams: which replication stream updates each copy of this member, and under which term.
  *
- * A stream covers a slot from the primary's follow frame until a gap, the end of the replication,
- * or a term of another history. The copy then keeps the position that it has reached.
+ * A stream begins to update (cover) a slot when the primary tells this member to follow the slot.
+ * It stops in three cases: the stream loses messages, the primary stops replicating the slot, or
+ * the slot has a failover. The copy then keeps the replication position that it has reached.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
@@ -15,22 +16,26 @@ import type { ReplicationReceiver } from './receiver.ts'
 
 export class SlotStreams {
   /**
-   * The slots whose current snapshot this member ignores, because it has declined it or has lost
-   * entries since it began.
+   * The slots for which this member ignores the snapshot that is currently being sent. Either this
+   * member has declined the snapshot, or it has lost entries of the slot since the snapshot began.
    */
   readonly declined = new SlotSet()
   readonly #context: Pick<Context, 'discards' | 'hybrid' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
-  /** By slot: the position of the copy while no stream of its primary updates it. */
+  /**
+   * By slot: the replication position at which this member's copy stopped. It applies while no
+   * stream of the slot's primary updates the copy.
+   */
   readonly #endedAt: Stamp[] = new Array(SLOT_COUNT).fill(ZERO_STAMP)
   /**
-   * By slot: the stamp time at which its current replication stream began to update it. Entries
-   * with a later stamp arrived as new writes, not in a snapshot.
+   * By slot: the primary's timestamp, in ms, at which the current replication stream began to
+   * update the slot. Entries with a later timestamp arrived as new writes, not in a snapshot.
    */
   readonly #streamedFromStampMs = new Float64Array(SLOT_COUNT)
   /**
-   * By slot: when an ownership transfer last put this member's copy in sync, in monotonic ms. Until
-   * the new owner's stream begins, this time counts as the last contact with the new owner.
+   * By slot: when the slot last moved to a new primary in a planned transfer, with this member's
+   * copy staying in sync. In monotonic ms. Until the new primary's stream begins, this time counts
+   * as the last contact with the new primary.
    */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
@@ -41,8 +46,9 @@ export class SlotStreams {
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
     if (this.last(slot) !== stream) this.#streamedFromStampMs[slot] = stream.position.ms
     this.#streams[slot] = stream
-    // If `term` comes from a transfer to another member, this stream will carry no more writes for
-    // the slot. The copy's position then stays at the stamp of the current message.
+    // If `term` names another member than the stream's sender, the slot has been transferred, and
+    // this stream will carry no more writes for it. The copy's replication position then stays at
+    // the timestamp of the current message.
     this.#endedAt[slot] = stream.messageStamp
     this.#context.table.copyFollows(slot, term)
   }
@@ -55,8 +61,9 @@ export class SlotStreams {
   }
 
   /**
-   * Removes the entries of the copy, which keeps following its stream. With `keepsStreamed`, the
-   * entries written since the stream began are kept.
+   * Removes the entries from this member's copy of the slot. The copy keeps receiving new writes
+   * from its primary. If `keepsStreamed` is true, the entries that arrived as new writes in the
+   * current replication stream are kept.
    */
   empty(slot: number, keepsStreamed: boolean = false): void {
     const keptFromStampMs = this.#streamedFromStampMs[slot] as number
@@ -64,7 +71,10 @@ export class SlotStreams {
     this.#context.discards.begin(slot, keepsStreamed ? { selects: ({ ms }) => ms < keptFromStampMs } : null)
   }
 
-  /** Ignores the rest of the slot's snapshot, and tells the primary. */
+  /**
+   * Makes this member ignore the rest of the slot's snapshot, and tells the primary to stop sending
+   * it.
+   */
   decline(slot: number): void {
     this.declined.add(slot)
     this.last(slot)?.decline(SlotSet.of([slot]))
@@ -77,8 +87,9 @@ export class SlotStreams {
   end(slot: number, position: Stamp = this.#position(slot)): void {
     this.#streams[slot] = null
     this.#endedAt[slot] = position
-    // The final position must be recorded on disk. Otherwise a restart would derive the copy's
-    // position from later entries that the stream has delivered for other slots.
+    // The copy's final replication position must be recorded on disk. Otherwise, after a restart,
+    // the position would be inferred from the newest entry that the same stream delivered for any
+    // slot, and the copy would seem more current than it is.
     this.#context.table.changedCopies.add(slot)
   }
 
@@ -91,8 +102,8 @@ export class SlotStreams {
   }
 
   /**
-   * Returns the replication stream that the slot is attached to, or `null`. Unlike `of`, this may
-   * be the stream of a former owner.
+   * Returns the replication stream that last updated the slot, or `null` if the slot is attached to
+   * none. Unlike the method `of`, this may return the stream of a former primary.
    */
   last(slot: number): ReplicationReceiver | null {
     return this.#streams[slot] ?? null
@@ -118,8 +129,9 @@ export class SlotStreams {
   }
 
   /**
-   * Returns the first slot after `from` that differs from it in its term, role, copy, stream or
-   * time of the last transfer. Returns `to` if there is none before `to`.
+   * Returns the end of the range of slots that are in the same state as slot `from`. They must
+   * agree in their term, this member's role, the state of the copy, the replication stream, and the
+   * time of the last transfer. The end is exclusive, and at most `to`.
    */
   rangeEnd(from: number, to: number): number {
     const { table } = this.#context
@@ -128,14 +140,18 @@ export class SlotStreams {
   }
 
   /**
-   * Records that a transfer has put these copies in sync. Their new owner does not count as silent
-   * before `PRIMARY_SILENCE_MS` has passed.
+   * Records that these slots have just been transferred to a new primary, and that this member's
+   * copies are in sync with it. The new primary then has `PRIMARY_SILENCE_MS` to start streaming
+   * before the copies count as out of sync.
    */
   transferred(slots: Iterable<number>, nowMs: number): void {
     for (const slot of slots) this.#transferredMs[slot] = nowMs
   }
 
-  /** When the owner was last heard, or the slot was transferred to it, in monotonic ms. */
+  /**
+   * Returns when this member last heard from the slot's primary, in monotonic ms. If that primary
+   * does not stream the slot to this member yet, returns the time of the slot's last transfer.
+   */
   lastHeardMs(slot: number): number {
     return this.of(slot)?.lastHeardMs ?? (this.#transferredMs[slot] as number)
   }
