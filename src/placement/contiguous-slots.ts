@@ -1,14 +1,16 @@
 /**
  * Contiguous slots: divides the slots into ranges, one for each point on the hash ring.
  *
- * `hashring` supplies the points of each name (ketama: MD5, four points per digest). Each point
- * becomes a slot. The name that owns the point is the preferred primary of this slot and of those
- * before it, down to the previous point. The names of the next points follow in preference order,
- * which ring.ts collects.
+ * The package `hashring` hashes each member name to a number of points on the ring (ketama: MD5,
+ * four points per digest). Each point is mapped to a slot number. A point's range consists of that
+ * slot and the slots before it, back to the previous point. The member that owns the point is the
+ * preferred primary of the range. The owners of the following points come next in the range's
+ * preference order, which ring.ts computes.
  *
- * Hashed points give uneven shares. So the name with the most slots repeatedly loses its last
- * point, until no name exceeds `MAX_SHARE`. A change of names therefore moves few slots between the
- * others. docs/decisions/0026-contiguous-slots.md has the figures.
+ * Hashed points give the members uneven shares of the slots. So the member with the most slots
+ * repeatedly loses its last point, until no member exceeds `MAX_SHARE`. When a member joins or
+ * leaves, few slots move between the other members. docs/decisions/0026-contiguous-slots.md has the
+ * figures.
  */
 import HashRing from 'hashring'
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -18,23 +20,28 @@ import { DIGESTS_PER_NAME, MAX_SHARE } from './options.ts'
 export type Hashes = readonly number[]
 
 export interface Ranges {
-  /** For each point on the ring, clockwise: the index of the name that owns it. */
+  /**
+   * For each point on the hash ring, clockwise: the index of the member that owns the point, in the
+   * sorted list of member names.
+   */
   readonly nameOf: Uint16Array
-  /** For each slot: the index of the first point on the ring at or after it. */
+  /**
+   * For each slot: the index of the first point on the hash ring that lies at or after the slot.
+   */
   readonly pointOf: Uint32Array
 }
 
 /**
- * A ring point is packed into one number for sorting: its hash times this factor, plus the index of
- * its name.
+ * For sorting, each point on the hash ring is packed into one number: the point's hash times this
+ * factor, plus the index of the member that owns the point.
  */
 const NAME_FACTOR = 2 ** 16
 const MAX_CACHED_NAMES = 4096
 const hashesByName = new Map<string, Hashes>()
 
 /**
- * Divides the slots into ranges, given the ring points of each name. There must be at least one
- * name, and the names must be sorted. O(n log n) for n names.
+ * Divides the slots into ranges, given each member's points on the hash ring. There must be at
+ * least one member, and the members must be sorted by name. O(n log n) for n members.
  */
 export function contiguousRanges(hashes: readonly Hashes[]): Ranges {
   const points = new Points(hashes)
@@ -43,8 +50,8 @@ export function contiguousRanges(hashes: readonly Hashes[]): Ranges {
 }
 
 /**
- * Returns the ring points of a name. They are cached, because they do not depend on the other
- * names.
+ * Returns the points on the hash ring for a member name. They are cached, because they do not
+ * depend on the other members.
  */
 export function hashesOf(name: string): Hashes {
   let hashes = hashesByName.get(name)
@@ -60,25 +67,31 @@ export function hashesOf(name: string): Hashes {
 }
 
 /**
- * The points of the hash ring as a circular linked list, with the number of slots that each member
- * name gets. When a point is removed, only the slots of its neighbours are counted again.
+ * The points of the hash ring as a circular linked list, together with the number of slots that
+ * each member gets. The list makes it cheap to remove a point, because only the slots of the
+ * neighbouring points have to be counted again.
  */
 class Points {
-  // For each point: the index of its name, its slot, and its two neighbours on the ring.
+  // For each point on the hash ring: the index of the member that owns it, the slot at which it
+  // lies, and the next and the previous point.
   readonly #name: Uint16Array
   readonly #slot: Uint16Array
   readonly #next: Uint32Array
   readonly #previous: Uint32Array
   /**
-   * For each point, as last counted: the number of slots in its range, and the name that comes
-   * second in their preference order.
+   * Each point on the hash ring ends a range of slots. For each point, these arrays have the number
+   * of slots in its range, and the member that comes second in the range's preference order.
    */
   readonly #length: Uint16Array
   readonly #second: Uint16Array
-  /** For each name: its remaining points in ascending order. */
+  /**
+   * For each member: the points on the hash ring that it owns, in ascending order. `balance`
+   * removes points from these lists.
+   */
   readonly #pointsOf: number[][]
   /**
-   * For each name: the number of slots for which it comes first, and second, in preference order.
+   * Two counts for each member: the slots in which it is first in preference order, and the slots
+   * in which it is second.
    */
   readonly #asFirst: Int32Array
   readonly #asSecond: Int32Array
@@ -111,8 +124,9 @@ class Points {
   }
 
   /**
-   * Evens out the shares of slots by removing ring points from the name with the most slots. Stops
-   * when no name exceeds `MAX_SHARE`, or when that name has only one point left.
+   * Evens out the members' shares of the slots. The member with the most slots repeatedly loses one
+   * of its points on the hash ring. This stops when no member exceeds `MAX_SHARE`, or when the
+   * member with the most slots has only one point left.
    */
   balance(): void {
     const names = this.#pointsOf.length
@@ -128,8 +142,8 @@ class Points {
 
   ranges(): Ranges {
     const nameOf = new Uint16Array(this.#pointsOf.reduce((sum, { length }) => sum + length, 0))
-    // The slots after the last ring point wrap around to point 0. The array is initialized with
-    // zeros, so the loop need not set them.
+    // The slots after the last point on the hash ring wrap around to the point with index 0. The
+    // array is initialized with zeros, so the loop need not set those slots.
     const pointOf = new Uint32Array(SLOT_COUNT)
     let point = Math.min(...this.#pointsOf.map(([first]) => first as number))
     let slot = 0
@@ -141,8 +155,9 @@ class Points {
   }
 
   /**
-   * The load of a member name, in slots. It is the larger of two numbers: the slots in which the
-   * name is first in preference order, and half of the slots in which it is first or second.
+   * Returns a member's load in slots, which is used to balance the hash ring. Two measures are
+   * computed, and the larger one counts. One is the number of slots in which the member is first in
+   * preference order. The other is half the number of slots in which it is first or second.
    */
   #load(name: number): number {
     const first = this.#asFirst[name] as number
@@ -156,9 +171,10 @@ class Points {
     this.#next[previous] = next
     this.#previous[next] = previous
     this.#recount(next)
-    // Consecutive points of one name all have the same second choice: the next different name on
-    // the ring. The removal may have changed that choice, so all such points before the removed one
-    // are counted again.
+    // For each point on the hash ring, the second member in preference order is the next different
+    // member on the ring. The removed point may have been that next member for the points just
+    // before it. So those points are counted again, going backwards for as long as they belong to
+    // one member.
     for (let other = previous; this.#name[other] === this.#name[previous]; other = this.#previous[other] as number)
       this.#recount(other)
   }

@@ -8,16 +8,17 @@
 export const REJOIN_GRACE_MS = 20_000
 
 /**
- * Number of MD5 digests that place a member on the hash ring, with four points each. A member has
- * at most one range of slots for each point. Higher: more even shares, and longer replies to
- * `CLUSTER SLOTS`. All members must use the same number, so a change needs a new feature level.
+ * Each member name is hashed to this many MD5 digests, and each digest gives the member four points
+ * on the hash ring. Each point yields at most one range of slots. Higher: the slots are shared more
+ * evenly, but replies to `CLUSTER SLOTS` get longer. All members must use the same number, so a
+ * change needs a new feature level.
  */
 export const DIGESTS_PER_NAME = 25
 
 /**
- * The largest share of slots that a member may have, relative to the mean. The limit applies both
- * to the slots in which the member is first in preference order, and to those in which it is first
- * or second. Higher: less even shares. Lower: more slots move between old members when a new one
- * joins. A change needs a new feature level.
+ * No member may have more than this multiple of the average number of slots. The limit is applied
+ * twice: to the slots in which the member is first in preference order, and to the slots in which
+ * it is first or second. Higher: less even shares. Lower: more slots move between the existing
+ * members when a new member joins. A change needs a new feature level.
  */
 export const MAX_SHARE = 1.1

@@ -1,11 +1,13 @@
 /**
- * Ring members: the names on the hash ring. An absent member stays on the ring for a while, because
- * a restarted member returns soon. Otherwise a rolling update would copy all its slots twice.
+ * Ring members: decides which members are on the hash ring. An absent member stays on the ring for
+ * a while, because a restarted member returns soon. Otherwise a rolling update would copy all its
+ * slots twice.
  *
- * An absent name stays for `REJOIN_GRACE_MS`. It is removed at once if it was decommissioned, if
- * Kubernetes no longer expects it, or if a member with a new name appears, as for containers
- * without fixed names. A member that crashes again soon after its return stays only for the rest of
- * its first grace period.
+ * An absent member stays for a grace period of `REJOIN_GRACE_MS`. It is removed at once if it was
+ * decommissioned, if Kubernetes no longer expects it, or if a member with a new name appears. The
+ * new member is then taken for its replacement, because some containers get a new name at each
+ * start. A member that crashes again soon after its return stays only for the rest of its first
+ * grace period.
  *
  * After that period, a crashed or unreachable member counts as `missing` until it returns or is
  * confirmed gone. Its slots are assigned to others, but it still counts for the quorum. Callers
@@ -24,15 +26,16 @@ export class RingMembers {
   /** For each absent member: when it is removed from the ring, in monotonic ms. */
   readonly #absentUntilMs = new Map<string, number>()
   /**
-   * For each member that has crashed: until when it may stay on the ring, in monotonic ms. The
-   * entry is kept for a while after that, so that a second crash does not start a new grace period.
+   * For each member that has crashed: the end of its grace period, during which it stays on the
+   * hash ring, in monotonic ms. The map entry is kept for a while after that time, so that a second
+   * crash does not start a new grace period.
    */
   readonly #crashUntilMs = new Map<string, number>()
   /** The absent members that crashed or became unreachable, oldest first. */
   readonly #crashed = new Set<string>()
   /**
-   * The members that have left the ring after their grace period, and that no new member has
-   * replaced.
+   * The members that were removed from the hash ring because they stayed absent too long, and that
+   * no new member has replaced.
    */
   readonly #overdue = new Set<string>()
   #unwanted: (name: string) => boolean = () => false
@@ -74,8 +77,8 @@ export class RingMembers {
   }
 
   /**
-   * Sets the test for names that Kubernetes no longer expects. Such a member stays on the ring only
-   * while it is live.
+   * Sets the function that tells whether Kubernetes no longer expects a member, as after a
+   * scale-down. Such a member is removed from the hash ring as soon as it is no longer live.
    */
   setExpectedMembers(unwanted: (name: string) => boolean): void {
     this.#unwanted = unwanted
@@ -102,8 +105,8 @@ export class RingMembers {
   }
 
   /**
-   * The members that have left the ring, as of the last call of `names`, but are expected to
-   * return.
+   * Returns the members that were removed from the hash ring after a long absence, but are expected
+   * to return. The list is as current as the last call of `names`.
    */
   overdue(): string[] {
     for (const name of this.#overdue) if (this.#unwanted(name)) this.#overdue.delete(name)

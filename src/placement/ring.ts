@@ -3,11 +3,11 @@
  *
  * A slot's preference order is the order in which the members' names appear on the ring, clockwise
  * from the slot (contiguous-slots.ts). Orders are computed lazily, because members that start
- * together create many rings and use few of them. Most callers read only the first names of a slot,
- * so only those are kept.
+ * together create many rings and use few of them. Most callers read only the first few members of a
+ * slot's order, so only those are cached.
  *
- * Equal names and zones give an equal ring on every member. With zones, the order is spread over
- * them (zone-order.ts).
+ * Equal names and zones give an equal ring on every member. If members have zones, the order is
+ * changed so that a slot's copies are in different zones (zone-order.ts).
  */
 
 import { sameNumberUntil } from '../model/slot-ranges.ts'
@@ -19,7 +19,7 @@ import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
  * needed again.
  */
 const MAX_CACHED_RINGS = 64
-/** Number of leading names in the preference order that are cached for each range of slots. */
+/** The number of members that are cached from the front of each slot range's preference order. */
 const KEPT_RANKS = 4
 const remembered = new Map<string, Ring>()
 
@@ -37,8 +37,8 @@ export class Ring {
   }
 
   /**
-   * Returns the ring of these names, from a cache if possible. `zoneOf` returns an empty string for
-   * an unknown zone.
+   * Returns the hash ring for these member names, from a cache if possible. `zoneOf` must return a
+   * member's zone, or an empty string if the zone is unknown.
    */
   static of(names: Iterable<string>, zoneOf: (name: string) => string = () => ''): Ring {
     const sorted = [...new Set(names)].sort()
@@ -54,16 +54,16 @@ export class Ring {
   }
 
   /**
-   * The name at `rank` in the slot's preference order. 0 is the first. `rank` must be below
-   * `names.length`.
+   * Returns the name of the member at position `rank` in the slot's preference order, counted from
+   * 0. `rank` must be below the number of members on the ring.
    */
   at(slot: number, rank: number): string {
     return this.names[this.#orders.at(slot, rank)] as string
   }
 
   /**
-   * The index of the range that contains the slot. Slots of one range have the same preference
-   * order. There are at most 100 ranges for each name.
+   * Returns the index of the range of slots that contains `slot`. All slots of one range have the
+   * same preference order. The ring has at most 100 ranges per member.
    */
   rangeIndex(slot: number): number {
     return this.names.length === 0 ? 0 : (this.#orders.ranges.pointOf[slot] as number)
@@ -78,8 +78,9 @@ export class Ring {
   }
 
   /**
-   * Returns the position of a name in the slot's preference order, from 0. Only the first `limit`
-   * positions are searched, by default all. Returns `limit` if the name is not among them.
+   * Returns the position of a member in the slot's preference order, counted from 0. Only the first
+   * `limit` positions are searched, by default all. Returns `limit` if the member is not among
+   * them.
    */
   rank(slot: number, name: string, limit: number = this.names.length): number {
     for (let rank = 0; rank < limit; rank++) if (this.at(slot, rank) === name) return rank
@@ -122,14 +123,15 @@ class Orders {
    */
   readonly #kept: Int16Array
   /**
-   * The point at which the last walk around the ring began, and the order that it has found so far.
-   * Ranks that are not known yet are -1.
+   * A preference order is found by walking around the hash ring from a starting point. These fields
+   * keep the starting point of the last walk, and the members that the walk has found so far, by
+   * rank. Ranks that are not known yet are -1.
    */
   #start = -1
   readonly #order: Int16Array
   /**
-   * The state of the last walk around the ring: the next point to visit, and the names seen since
-   * `#start`.
+   * The state of the last walk around the hash ring, kept so that the walk can be continued: the
+   * next point to visit, and which members the walk has already passed.
    */
   #point = 0
   #seenCount = 0
@@ -152,8 +154,9 @@ class Orders {
   }
 
   /**
-   * Walks around the ring from the point `start` until the name at `rank` is known. Continues the
-   * last walk if it had the same start.
+   * Returns the member at position `rank` in a preference order. It is found by walking around the
+   * hash ring from the point `start`. If the previous walk had the same start, that walk is
+   * continued.
    */
   #walk(start: number, rank: number): number {
     if (start !== this.#start) {

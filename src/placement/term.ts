@@ -1,8 +1,11 @@
 /**
- * Term: the ownership of a slot, similar to the config epoch of Redis Cluster. A term has the stamp
- * at which a member took the slot, the member's identity, and a rank. The higher rank wins, then
- * the later history, the later stamp and the larger name. All members therefore prefer the same
- * term.
+ * A term says which member is primary of a slot, similar to the config epoch of Redis Cluster. It
+ * has the member's identity, the timestamp at which the member took the slot, and a rank, which
+ * depends mainly on whether the member saw a majority at that time.
+ *
+ * If two terms compete for a slot, the higher rank wins. Ties go to the term whose history began
+ * later, then to the later timestamp, and then to the larger member name. All members therefore
+ * prefer the same term.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
@@ -15,25 +18,35 @@ interface Process {
 
 /**
  * A history is the sequence of writes to a slot that begins with a failover, like a replication ID
- * in Redis. A planned transfer of the slot continues the history. The stamp and `founder` are the
- * stamp and the owner of the history's first term.
+ * in Redis. A planned transfer of the slot continues the history. A history is identified by the
+ * timestamp of its failover, and by the name of the member that became primary then (`founder`).
  */
 export interface History extends Stamp {
   readonly founder: string
-  /** The primary whose copy the history began with. `null` if it began empty. */
+  /**
+   * The slot's former primary. The failover that began this history used a copy of that primary's
+   * data. `null` if the slot started empty.
+   */
   readonly source: Process | null
   /**
-   * The replication position of the copy that the history began with. Writes that the former
-   * primary (`source`) made after this position are not part of the history.
+   * The point at which this history split from the previous one: the replication position of the
+   * copy that the failover used. Writes that the former primary made after this position are not
+   * part of this history.
    */
   readonly fork: Stamp
   /**
-   * The stamp time up to which this history includes the writes of earlier primaries. A copy with a
-   * higher-ranked term replaces this history if it has writes from well after this time. It is the
-   * time of the fork, or for a provisional history the position of the last complete copy.
+   * This history includes the writes of earlier primaries up to this time, in ms of the hybrid
+   * logical clock. Normally it is the time of `fork`. If the history began while a better copy may
+   * have been absent (a provisional term), it is the position of the last complete copy. Another
+   * copy replaces this history if that copy has a higher-ranked term and writes from well after
+   * this time.
    */
   readonly baseStampMs: number
-  /** The `quorumStampMsOf` of the term whose copy the history began with. 0 if it began empty. */
+  /**
+   * The rank that this history inherits from the copy that it began with, as computed by
+   * `quorumStampMsOf` for that copy's term. Terms taken without a quorum are ranked by this value.
+   * 0 if the slot started empty.
+   */
   readonly inheritedStampMs: number
 }
 
@@ -44,16 +57,23 @@ export interface Term extends Stamp {
    * restarts, so it does not inherit the slots of its earlier process.
    */
   readonly generation: number
-  /** Whether the member saw a majority of the expected members when it took the term. */
+  /**
+   * Whether the member saw a majority of the cluster's members when it became primary under this
+   * term.
+   */
   readonly hasQuorum: boolean
   /**
-   * Whether the term was taken while an absent member may have had a better copy of the slot, with
-   * entries that the eviction policy protects. A provisional term loses against every term that is
-   * not provisional.
+   * A term is provisional if it was taken while an absent member may have had a better copy of the
+   * slot, and the eviction policy does not allow entries to be lost. A provisional term loses
+   * against every term that is not provisional, so that the better copy can still win if its member
+   * returns.
    */
   readonly isProvisional: boolean
   readonly history: History
-  /** The process that transferred the slot with all its entries. Absent after a failover. */
+  /**
+   * The former primary, which handed the slot over with all its entries in a planned transfer.
+   * Absent if the term began with a failover.
+   */
   readonly from?: Process
 }
 
@@ -82,15 +102,20 @@ export function compareRanks(a: Term, b: Term): number {
   )
 }
 
-/** When the latest history with a quorum term began that `term` goes back to, in stamp time. */
+/**
+ * Returns the time by which terms are ranked, in ms of the hybrid logical clock. For a term that
+ * was taken with a quorum, this is the time of the failover that began its history. A term without
+ * a quorum inherits the value from the copy that its history began with.
+ */
 export function quorumStampMsOf({ hasQuorum, history }: Term): number {
   return hasQuorum ? history.ms : history.inheritedStampMs
 }
 
 /**
- * Returns a positive number if the term `a` is later than `b`. The starts of their histories are
- * compared first. Otherwise a slot transfer on the smaller side of a partition would count as later
- * than the majority's failover.
+ * Returns a positive number if the term `a` is later than `b`. The times of the failovers that
+ * began their histories are compared first, and the terms' own timestamps only after that.
+ * Otherwise, a planned transfer on the minority side of a partition could count as later than the
+ * failover on the majority side.
  */
 export function compareAges(a: Term, b: Term): number {
   const [one, other] = [a.history.founder, b.history.founder]
@@ -106,9 +131,10 @@ export function sameTerm(a: Term | null, b: Term | null): boolean {
 }
 
 /**
- * Limits for the cache of recently used terms, which is keyed by the millisecond of a term's stamp.
- * Decoding returns the cached object, because thousands of slots share a term and identical objects
- * compare faster. A large cluster has thousands of terms.
+ * Limits for the cache of recently used terms: the number of distinct timestamps (in ms), and the
+ * number of terms for each timestamp. Decoding a term returns the cached object, because thousands
+ * of slots share a term and identical objects compare faster. A large cluster has thousands of
+ * terms.
  */
 const MAX_RECENT_TIMES = 4096
 const MAX_TERMS_OF_A_TIME = 64
@@ -155,8 +181,9 @@ export function decodeTerm(reader: ByteReader): Term {
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }
-  // Two members that transfer slots in the same millisecond can create terms that compare as equal.
-  // So a cached term is reused only if it also has the same former owner and the same history.
+  // Two members that transfer slots to the same member in the same millisecond can create different
+  // terms that compare as equal. So a cached term is reused only if it also has the same former
+  // primary and the same history.
   const hasSameSource = (other: Term): boolean =>
     other.from?.name === from?.name && other.from?.generation === from?.generation && sameHistory(other, term)
   const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))

@@ -1,11 +1,12 @@
 /**
- * The cluster view: the ring and the live members as one member sees them, and what follows from
- * them. Immutable. A new view is created after each change.
+ * The cluster view is one member's picture of the hash ring and of the live members. It determines
+ * where the copies of each slot belong. A view is immutable, so a new one is created after each
+ * change.
  *
- * The first R+1 names in the preference order of a slot are assigned to it, whether they are live
- * or not. The primary streams to all assigned members that are live and not leaving. If there are
- * fewer than R, the next live members get temporary copies. A primary that is leaving has at least
- * one replica, which can take over.
+ * With R replicas configured, the first R+1 members in the preference order of a slot are assigned
+ * to it, whether they are live or not. The primary streams to all assigned members that are live
+ * and not leaving. If there are fewer than R, the next live members get temporary copies. A primary
+ * that is leaving has at least one replica, which can take over.
  */
 import { Ring } from './ring.ts'
 
@@ -20,18 +21,24 @@ export interface ViewInput {
   readonly ringNames: Iterable<string>
   /** Members in the states alive and suspect, including this one. */
   readonly present: Iterable<Presence>
-  /** Names on the ring that are confirmed gone: deleted pods, and members that left. */
+  /**
+   * The members on the hash ring that are known to have ended, because their pod was deleted or
+   * they have left the cluster.
+   */
   readonly confirmedGone: Iterable<string>
   /**
    * The members that were removed from the hash ring after a long absence, and may be running on
    * the other side of a partition. Default: none.
    */
   readonly missing?: Iterable<string>
-  /** Names that were removed from the ring and are expected to return. Default: none. */
+  /**
+   * The members that were removed from the hash ring after a long absence, but are expected to
+   * return. Default: none.
+   */
   readonly overdue?: Iterable<string>
   /**
-   * Other names that are expected and may be running, even if this member has never met them.
-   * Default: none.
+   * Further members that discovery expects and that may be running, even if this member has never
+   * met them. Default: none.
    */
   readonly expected?: Iterable<string>
   /**
@@ -44,8 +51,8 @@ export interface ViewInput {
   /** Returns the last known zone of a member, or an empty string. Default: no zones. */
   readonly zoneOf?: (name: string) => string
   /**
-   * The number of members that are running according to discovery. This can include a new process
-   * that replaces a member that is gone, and that gossip does not know yet.
+   * The number of members that are running according to discovery. It can be higher than the number
+   * in gossip, for example if a deleted pod's replacement has started but has not joined yet.
    */
   readonly runningCount?: number
 }
@@ -53,9 +60,10 @@ export interface ViewInput {
 const NOBODY: ReadonlySet<string> = new Set()
 
 /**
- * How large a part of the cluster the local member sees. `most`: more than half of the expected
- * members, so it takes quorum terms. `few`: less than half of the members that it has met, so its
- * failovers wait, because a majority may exist elsewhere. `half`: anything in between.
+ * How much of the cluster the local member sees. With `most`, it sees more than half of the members
+ * that should exist, so its failovers create terms of the high (quorum) rank. With `few`, it sees
+ * less than half of the members that it has met, so it delays its failovers, because a majority may
+ * exist elsewhere. `half` is anything in between.
  */
 export type Quorum = 'most' | 'half' | 'few'
 
@@ -67,7 +75,8 @@ export class ClusterView {
   /** Number of members that may be running, including this one and those that it has never met. */
   readonly size: number
   /**
-   * Whether this member sees less than half of the members that it has met and that may be running.
+   * Whether this member sees less than half of the cluster. Only members that it has met, and that
+   * may still be running, count towards the size of the cluster here.
    */
   readonly isMinority: boolean
   /** Whether all members that may be running are live. */
@@ -134,8 +143,9 @@ export class ClusterView {
   }
 
   /**
-   * The members that should have a copy of the slot. Those in `cutOff`, which the primary cannot
-   * reach, are replaced by the next ones in preference order, if there are any.
+   * Returns the members that should have a copy of the slot. `cutOff` lists the members that the
+   * slot's primary cannot reach. They are skipped, and the next members in preference order take
+   * their place.
    */
   assignedMembers(slot: number, cutOff: ReadonlySet<string> = NOBODY): string[] {
     const assigned: string[] = []

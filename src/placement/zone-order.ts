@@ -1,11 +1,11 @@
 /**
  * Zone order: reorders the members of a slot so that its copies are in different zones.
  *
- * The new order has the first name of every zone, then the second name of every zone, and so on.
- * Within each of these rounds, the names keep their order on the ring. The very first name stays
- * the first, so zones do not move any primary.
+ * The new order has the first member of every zone, then the second member of every zone, and so
+ * on. Within each of these rounds, the members keep their order on the hash ring. The very first
+ * member stays the first, so zones do not move any primary.
  *
- * A name without a zone counts as a zone of its own. If zones are configured on a running cluster
+ * A member without a zone counts as a zone of its own. If zones are configured on a running cluster
  * member by member, this moves the fewest copies.
  *
  * When a member joins, only the copies that it takes over are moved.
@@ -19,8 +19,9 @@
 export type ZoneNumbers = readonly number[] | null
 
 /**
- * Numbers the zones of `names`, which are in the order of `Ring.names`. The result depends only on
- * which members share a zone, not on what the zones are called.
+ * Returns a zone number for each member in `names`, such that members of the same zone get the same
+ * number. The result depends only on which members share a zone, not on what the zones are called.
+ * `names` must be in the order of `Ring.names`.
  */
 export function numberZones(names: readonly string[], zoneOf: (name: string) => string): ZoneNumbers {
   const numbers = new Map<string, number>()
@@ -51,7 +52,10 @@ export class ZoneRanks {
    * the second member, and so on.
    */
   readonly #nextRanks: number[] = []
-  /** For each zone: how many of its names have got a rank so far. */
+  /**
+   * For each zone: how many of its members have been given a position in the preference order so
+   * far.
+   */
   readonly #seen: Uint16Array
 
   constructor(zones: readonly number[]) {
@@ -62,13 +66,16 @@ export class ZoneRanks {
       this.#firstRanks.push(rounds.filter((other) => other < round).length)
   }
 
-  /** Forgets the ranks given so far, to begin the order of another slot. */
+  /** Resets the state, so that the preference order of another slot can be computed. */
   reset(): void {
     this.#seen.fill(0)
     this.#nextRanks.length = 0
   }
 
-  /** Returns the rank of the next name on the ring. `name` is its index in `Ring.names`. O(1). */
+  /**
+   * Takes the next member in hash ring order, and returns its position in the zone-aware preference
+   * order. `name` is the member's index in `Ring.names`. O(1).
+   */
   next(name: number): number {
     const round = this.#roundOf(name)
     const rank = this.#nextRanks[round] ?? (this.#firstRanks[round] as number)
