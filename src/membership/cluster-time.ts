@@ -1,12 +1,14 @@
 /**
- * Cluster time: which time a member uses, and when it follows its own wall clock. Versions, terms
- * and expiry depend on it.
+ * Cluster time is the time on which the wall clocks of most members agree. Versions, terms and
+ * expiry depend on it. This file decides when a member follows its own wall clock, and when it
+ * follows the other members.
  *
  * The time is monotonic time plus an offset, so a change of the wall clock has no direct effect.
  * `update` compares the wall clock of this machine with the clocks that other members report. All
  * clocks are stored as offsets to monotonic time, which change only if a clock is set.
  *
- * A new member uses its wall clock and creates no stamps until its clock has settled:
+ * A new member creates no version timestamps until its clock has settled, which means that it has
+ * chosen its initial cluster time by one of these rules:
  *
  * - If other members have settled, it takes the median of their clocks.
  * - If all members are new, it takes the median of all clocks as soon as most clocks agree with
@@ -37,7 +39,10 @@ export interface PeerClock {
   readonly heardMs: number
 }
 
-/** The time of a member, as it is reported to others. */
+/**
+ * A member's cluster time, and whether the member has finished choosing it. The member reports both
+ * to the others in its acks.
+ */
 export interface MemberTime {
   /** The member's cluster time minus its monotonic time, in ms. */
   readonly offsetMs: number
@@ -53,8 +58,9 @@ export interface ClockReading {
   /** Number of other live members. */
   readonly live: number
   /**
-   * The number of other known members, including dead ones. The dead ones count so that an isolated
-   * member does not take its own clock for the majority.
+   * The number of other known members, including dead ones. Dead members are counted because an
+   * isolated member declares all others dead, and would otherwise believe that its own clock alone
+   * is a majority.
    */
   readonly known: number
   /** Whether this member has been in contact with any other member. */
@@ -64,8 +70,8 @@ export interface ClockReading {
 }
 
 /**
- * A decision about this member's time, to be logged. `byMs` is the size of the adjustment, or of
- * the rejected adjustment if `kind` is `refused`.
+ * A decision about adjusting this member's cluster time, for the log. `byMs` is the size of the
+ * adjustment in ms. If `kind` is `refused`, it is the size of the adjustment that was not made.
  */
 export interface ClockChange {
   readonly kind: 'settled' | 'followed' | 'refused' | 'yielded'
@@ -78,8 +84,8 @@ export interface TimeStats {
   /** The largest difference between this member's time and that of another member. */
   readonly spreadMs: number
   /**
-   * How often the wall clock has jumped by more than 500 ms and this member has followed the jump,
-   * and how often it has ignored the jump.
+   * Two counters for jumps of the machine's wall clock by more than 500 ms: the jumps that this
+   * member's cluster time has followed, and the jumps that it has ignored.
    */
   readonly followedTotal: number
   readonly refusedTotal: number
@@ -108,16 +114,17 @@ export class ClusterTime {
   }
 
   /**
-   * Whether this member has chosen its initial cluster time. Until then, it may not create stamps.
-   * Once true, it stays true.
+   * Whether this member has chosen its initial cluster time. Until then, it may not create
+   * timestamps for versions or terms. Once true, this stays true.
    */
   get settled(): boolean {
     return this.#settled
   }
 
   /**
-   * Compares the clocks and adjusts the time. Must be called about every second, and more often
-   * until the clock has settled. O(n log n) in the number of members.
+   * Compares this member's clock with the clocks of the other members, and adjusts its cluster
+   * time. Must be called about every second, and more often until the initial cluster time is
+   * chosen. O(n log n) in the number of members.
    */
   update(reading: ClockReading): ClockChange | null {
     const peers = reading.peers.filter(({ heardMs }) => reading.nowMs - heardMs <= STALE_CLOCK_MS)

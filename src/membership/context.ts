@@ -1,4 +1,6 @@
-/** What the parts of membership share. `Swim` creates it. */
+/**
+ * The state and dependencies that all parts of the membership protocol share. `Swim` creates them.
+ */
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { ExchangeTransport, PacketTransport } from '../transport/transport.ts'

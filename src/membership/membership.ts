@@ -1,10 +1,10 @@
 /**
- * What the other subsystems know of members: their generations, their states, and what each member
- * publishes about itself.
+ * The types that describe cluster members to the other subsystems: their generations, their states,
+ * and the metadata that each member publishes about itself.
  *
- * Callers read `Swim.members()`, get events about changes, and report what gossip cannot know. A
- * process is identified by name and generation. Its address is only used to reach it. A process
- * with a larger generation replaces the earlier one.
+ * Callers read `Swim.members()`, get events about changes, and report facts that gossip cannot
+ * know, such as the deletion of a pod. A process is identified by name and generation. Its address
+ * is only used to reach it. A process with a larger generation replaces the earlier one.
  */
 
 import type { ProtocolPorts } from '../model/client-ports.ts'
@@ -32,14 +32,15 @@ export interface MemberMeta {
    */
   readonly decommissioned: boolean
   /**
-   * True if the member has a peer with which large packets are lost, but can still exchange large
-   * packets with a majority of the members (`node/path-check.ts`).
+   * True if the member loses large packets on the path to some peer, but can still exchange large
+   * packets with a majority of the members. A member with a broken network path withdraws from the
+   * cluster only if a majority has set this flag (`node/path-check.ts`).
    */
   readonly passesData: boolean
   /**
-   * Whether the member has withdrawn from the cluster because its large packets are lost. It then
-   * announces itself as dead and does not refute that, so that the others take over its slots. It
-   * still sends and answers probes.
+   * Whether the member has withdrawn from the cluster, because its network loses large packets. A
+   * withdrawn member announces itself as dead, so that the others take over its slots. It still
+   * sends and answers probes.
    */
   readonly withdrawn: boolean
   /**
@@ -49,7 +50,10 @@ export interface MemberMeta {
   readonly tableVersion: number
   readonly protocolMin: number
   readonly protocolMax: number
-  /** The feature level that the member uses. */
+  /**
+   * The feature level that the member uses. The level determines which data formats and placement
+   * rules are enabled.
+   */
   readonly featureLevel: number
   /** The highest feature level that the member supports. */
   readonly maxFeatureLevel: number
@@ -74,15 +78,15 @@ export interface Member {
 
 export interface MembershipEvents {
   /**
-   * Called when another member is new, has changed its state or metadata, or was replaced by a
-   * newer process. In the last case, the old process is reported as `dead` first. `previous` is
-   * undefined for a new name. Calling a method of `Swim` never triggers this event synchronously,
-   * except for `confirmGone`.
+   * Called when another member appears, changes its state or metadata, or restarts. After a
+   * restart, the old process is first reported as `dead`. `previous` is undefined if the member's
+   * name was not known before. Of the methods of `Swim`, only `confirmGone` triggers this event
+   * synchronously.
    */
   memberChanged(member: Member, previous: Member | undefined): void
   /**
-   * Called when this process has learned that it was declared dead, and has refuted that. Its slots
-   * may have other owners by now.
+   * Called when this process has learned that another member had declared it dead, and has refuted
+   * the claim. Other members may have taken over its slots in the meantime.
    */
   declaredDead(): void
   /** Called when a newer process with the same name is alive, so that this one must exit. */

@@ -1,6 +1,6 @@
 /**
- * All tunable numbers of membership. With them, a killed process among 3 to 5 is detected in about
- * 0.1 s, and a silent one in about 2.5 s. Times are in ms.
+ * All tunable numbers of membership. Times are in ms. With these values, a cluster of 3 to 5
+ * members detects a killed process in about 0.1 s, and an unresponsive process in about 2.5 s.
  */
 
 /**
@@ -30,9 +30,9 @@ export const PING_RETRY_MS = 20
 /** Number of members that are asked to probe a member that did not respond. */
 export const INDIRECT_PROBES = 3
 /**
- * The shortest time for a suspect to refute is this number times log10(max(10, members)) times the
- * probe interval. Lower: dead members are detected sooner, and slow members are declared dead more
- * often.
+ * This factor scales the time that a suspected member has to refute the suspicion. The shortest
+ * such time is `SUSPICION_MULTIPLIER * log10(max(10, members)) * PROBE_INTERVAL_MS`. Lower: dead
+ * members are detected sooner, and slow members are declared dead more often.
  */
 export const SUSPICION_MULTIPLIER = 3
 /**
@@ -48,18 +48,19 @@ export const PUSH_PULL_INTERVAL_MS = 15_000
 /** Timeout of a push/pull, an echo or a version check over TCP. */
 export const EXCHANGE_TIMEOUT_MS = 2_000
 /**
- * Interval in which a member tries again to contact one random dead member, and each seed that has
- * no live member. Each wait is random, between this time and twice this time.
+ * A member periodically tries to contact one random dead member, and every seed at whose address it
+ * knows no live member. The pause between two attempts is random, from this time to twice this
+ * time.
  */
 export const ANNOUNCE_INTERVAL_MS = 5_000
 /** If no timer or packet was handled for longer than this, the process counts as paused. */
 export const PAUSE_MS = 1_000
 /**
- * Shortest interval between two gossip updates that change only the version of this member's
- * routing table.
+ * A member gossips a new version of its routing table at most once in this interval, unless its
+ * other metadata has changed too.
  */
 export const TABLE_VERSION_INTERVAL_MS = 50
-/** Shortest interval between two extra gossip rounds. */
+/** Shortest interval between two of the extra gossip rounds that urgent updates trigger. */
 export const PROMPT_GOSSIP_INTERVAL_MS = 20
 /**
  * When a connection to a member fails, the member is probed at once (`hintUnreachable`), but at
@@ -68,8 +69,9 @@ export const PROMPT_GOSSIP_INTERVAL_MS = 20
 export const HINT_INTERVAL_MS = 200
 
 /**
- * An ack with a longer round trip is not used to compare clocks, because the error is up to half of
- * the round trip. Higher: less exact. Lower: no comparison over slow networks.
+ * A peer's clock reading is ignored if the ack that carried it had a round trip longer than this,
+ * because the reading can be wrong by half of the round trip. Higher: less exact readings. Lower:
+ * clocks cannot be compared over slow networks.
  */
 export const MAX_ROUND_TRIP_MS = 500
 
@@ -93,8 +95,8 @@ export const JOIN_PROBES = 7
 export const LEAVE_FANOUT = 10
 export const LEAVE_ROUNDS = 4
 /**
- * Longest time between two rounds in which a member announces that it leaves. Lower: a burst of
- * lost packets can hit all rounds.
+ * A leaving member announces its departure in several gossip rounds. This is the longest pause
+ * between two of these rounds. Lower: one burst of packet loss can hit all rounds.
  */
 export const LEAVE_INTERVAL_MS = 100
 
@@ -112,8 +114,9 @@ export const MAX_SCORE = 3
 export const LAG_POINT_MS = 250
 
 /**
- * A relay of an indirect probe sends its nack after this share of the remaining probe interval.
- * Higher: more time for an ack, and the nack may arrive too late.
+ * A member that pings a target on another member's behalf sends a nack if the target stays silent
+ * for this share of the remaining probe interval. Higher: the target has more time to answer, but
+ * the nack may arrive too late.
  */
 export const NACK_SHARE = 0.8
 
@@ -139,8 +142,9 @@ export const ROUND_TRIPS_KEPT = 64
  */
 export const AGREEMENT_MS = 500
 /**
- * Hysteresis: a wall clock that was ignored must come this close to the others before it is used
- * again.
+ * Once a member has begun to ignore its own wall clock, it uses that clock again only when the
+ * clock is within this many ms of the other members' clocks. The limit is stricter than
+ * `AGREEMENT_MS`, which provides hysteresis.
  */
 export const RECONCILED_MS = 250
 /**
@@ -149,8 +153,8 @@ export const RECONCILED_MS = 250
  */
 export const DEAD_BAND_MS = 20
 /**
- * How long a new member that has met other members waits for their clock readings before it chooses
- * its initial cluster time.
+ * After joining the cluster, a new member waits up to this time for the clock readings of the other
+ * members. Then it chooses its initial cluster time.
  */
 export const SETTLE_WAIT_MS = 2_000
 /**
@@ -165,8 +169,8 @@ export const ENOUGH_CLOCKS = 5
 export const STALE_CLOCK_MS = 120_000
 
 /**
- * How long this member remembers that a peer has other member keys, protocol versions or
- * `unshardedDatabases`. The time must outlast the pause between two contacts with that peer: up to
- * 2.5 s before joining, and 5 to 10 s afterwards.
+ * How long this member remembers that a peer is incompatible: the peer has different signing keys,
+ * protocol versions or `unshardedDatabases`. This time must be longer than the pause between two
+ * contacts with that peer, which is up to 2.5 s before joining, and 5 to 10 s afterwards.
  */
 export const DISAGREEMENT_MS = 15_000

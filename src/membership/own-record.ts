@@ -1,10 +1,10 @@
 /**
  * The record of this member itself. Only this class raises its incarnation.
  *
- * Every change of the meta is a new incarnation, because `(generation, processId, incarnation)`
- * must identify the content of a record. The routing table version can change many times a second,
- * so a change of only this version waits until `TABLE_VERSION_INTERVAL_MS` have passed since the
- * last one.
+ * Every change of the member's metadata raises the incarnation, because
+ * `(generation, processId, incarnation)` must identify the content of a record. The routing table
+ * version can change many times a second, so a change of nothing but that version is published at
+ * most once in `TABLE_VERSION_INTERVAL_MS`.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Address } from '../transport/transport.ts'
@@ -17,8 +17,8 @@ export interface OwnIdentity {
   /** The name of the member, at most 128 bytes. */
   readonly name: string
   /**
-   * Must be higher than the generation of every earlier process with this name. It is raised if
-   * other members know a higher one.
+   * The generation tells the processes of one member apart, and must be higher than that of every
+   * earlier process with this member name. Membership raises it if other members know a higher one.
    */
   readonly generation: number
   readonly address: Address
@@ -49,7 +49,10 @@ export class OwnRecord {
     }
   }
 
-  /** Takes a generation above `generation`, which another process with this name has. */
+  /**
+   * Gives this process a generation above `generation`, which belongs to another process with the
+   * same member name.
+   */
   raiseGeneration(generation: number): void {
     this.#become({ generation: generation + 1, incarnation: 0 })
   }
@@ -67,7 +70,8 @@ export class OwnRecord {
   }
 
   /**
-   * Sets the meta to publish. Throws a `RangeError`, without any change, if it exceeds 512 bytes.
+   * Changes the metadata that this member will publish next. If the encoded metadata would exceed
+   * 512 bytes, throws a `RangeError` and changes nothing.
    */
   setMeta(change: Partial<MemberMeta>): void {
     const wanted = { ...this.#wanted, ...change }

@@ -25,14 +25,17 @@ export class PeerClocks {
   /** The latest clock reading of each known member, by name. */
   readonly #heard = new Map<string, PeerClock>()
   readonly #clock: Clock
-  /** The time of this member. `null` until it is known. */
+  /** This member's cluster time, which it reports in its acks. `null` until it is known. */
   time: MemberTime | null = null
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** The clock fields for the acks of this member. Empty until its time is known. */
+  /**
+   * Returns this member's clock readings, to be included in an ack. The result is empty until the
+   * member's cluster time is known.
+   */
   own(): { readonly clock?: AckClock } {
     if (this.time === null) return {}
     const { offsetMs, settled } = this.time

@@ -29,8 +29,9 @@ export interface MemberRecord extends Member {
   /** 32 random bits that tell two processes with the same generation apart. */
   readonly processId: number
   /**
-   * The name of the member that raised the suspicion or declared the death in this record, or an
-   * empty string. Suspicions from several members shorten the time to refute (see suspicion.ts).
+   * The name of the member that raised the suspicion, or declared the death, that this record
+   * reports. Empty if there is none. The name is needed because a suspicion that a second member
+   * confirms times out sooner (suspicion.ts).
    */
   readonly suspectedBy: string
   /** Whether Kubernetes has deleted the member's pod. The member cannot refute this. */
@@ -40,7 +41,10 @@ export interface MemberRecord extends Member {
    * newer versions of Jackdaw know.
    */
   readonly metaBytes: Buffer
-  /** Fields of the record that only later versions know. Passed on unchanged. */
+  /**
+   * The encoded fields that a newer version of Jackdaw has appended to the record. This member
+   * gossips them on unchanged.
+   */
   readonly extra: Buffer
 }
 

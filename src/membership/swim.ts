@@ -158,13 +158,17 @@ export class Swim {
     this.#seeds = new Seeds(random)
   }
 
-  /** Why this member and another one of its cluster could not join each other in the last 15 s. */
+  /**
+   * The reason why this member and another member of its cluster have failed to join each other
+   * within the last 15 s, or `null` if there was no such failure.
+   */
   get disagreement(): keyof typeof DISAGREEMENTS | null {
     if (this.#parts.keysDiffer?.() === true) return 'keys'
     if (this.#differs('protocol')) return 'protocol'
     if (this.#differs('sharding')) return 'sharding'
-    // A member that is probed but has not joined is on a path that loses large packets: its small
-    // push has arrived, but the large response with all members has not.
+    // If this member is being probed but has not joined, the network probably loses large packets.
+    // The peer has evidently received this member's small join request, but the peer's large
+    // response with the member list has not arrived.
     return !this.joined && this.#context.clock.now() - this.#probedMs < DISAGREEMENT_MS ? 'path' : null
   }
 
@@ -189,7 +193,8 @@ export class Swim {
       () => awareness.scale(PROBE_INTERVAL_MS),
       () => this.#probeNext(),
     )
-    // Push/pull starts at a random time, so that members that started together do not act together.
+    // The periodic push/pull starts after a random delay, so that members that started together do
+    // not all exchange their member lists at the same moment.
     this.#every(
       PUSH_PULL_INTERVAL_MS * random.next(),
       () => PUSH_PULL_INTERVAL_MS * (0.75 + random.next() / 2),
@@ -199,7 +204,7 @@ export class Swim {
     this.#every(announceMs(), announceMs, () => this.#announceToTheDead())
   }
 
-  /** Stops without telling the others. See `leave`. */
+  /** Stops membership without telling the other members. A graceful stop uses `leave` instead. */
   close(): void {
     this.#phase = 'closed'
     this.#prober.reset()
@@ -208,8 +213,8 @@ export class Swim {
   }
 
   /**
-   * The record of this member as the others see it. It has the old routing table version while a
-   * new one waits to be published.
+   * Returns this member's own record as it is gossiped to the others. The routing table version in
+   * it can lag behind, because new versions are published with a rate limit.
    */
   self(): Member {
     return this.#context.own.record
@@ -225,16 +230,17 @@ export class Swim {
   }
 
   /**
-   * Replaces the seeds: the addresses that this member contacts until it knows a live member there.
-   * Dropping a seed does not remove its member from the cluster. At most 256 seeds are kept.
+   * Replaces the seeds, which are the addresses at which this member looks for other members. Each
+   * seed is contacted until a live member is known at its address. Dropping a seed does not remove
+   * its member from the cluster. At most 256 seeds are kept.
    */
   setSeeds(seeds: readonly Destination[]): void {
     this.#seeds.replace(seeds, this.#context.clock.now())
   }
 
   /**
-   * Changes what this member publishes, and gossips it at once with a higher incarnation. Throws a
-   * `RangeError`, without any change, if the meta would exceed 512 bytes.
+   * Changes the metadata that this member publishes, and gossips it with a higher incarnation. If
+   * the encoded metadata would exceed 512 bytes, throws a `RangeError` and changes nothing.
    */
   updateMeta(change: Partial<MemberMeta>): void {
     this.#context.own.setMeta(change)
@@ -267,8 +273,8 @@ export class Swim {
       return
     }
     const known = list.get(name)
-    // The member's state is not checked here: a member that is already dead is still marked as
-    // confirmed gone. That causes no `memberChanged` event.
+    // A member that is already dead is not skipped here, because its record must still show that
+    // the pod was deleted. That change alone causes no `memberChanged` event.
     if (known === undefined || known.meta.uid !== uid || known.confirmedGone) return
     logger.info({ member: name, generation: known.generation }, 'Kubernetes deleted the pod of a member')
     this.#states.applyUpdate({ ...known, state: 'dead', confirmedGone: true, suspectedBy: '' })
@@ -289,15 +295,18 @@ export class Swim {
     this.#prober.probe(known, true)
   }
 
-  /** Sends up to 65,535 bytes to the gossip port of a member and back, over TCP. */
+  /**
+   * Tests whether a message of this size gets through to a member. Sends `bytes` of padding (at
+   * most 65,535) over TCP to the member's gossip port, and the member sends them back.
+   */
   echo(member: Member, bytes: number, done: (hasReturned: boolean) => void): void {
     this.#exchanger.echo(member, bytes, done)
   }
 
   /**
-   * Tells the others that this member leaves, for at most `timeoutMs`. Then closes and calls
-   * `done`. A second call waits for the first one to finish. `close` ends both without calling
-   * `done`.
+   * Announces to the other members that this member is leaving, which takes at most `timeoutMs`.
+   * Then stops membership and calls `done`. If `leave` is already in progress, `done` is called
+   * when it finishes. If `close` is called first, `done` is never called.
    */
   leave(timeoutMs: number, done: () => void): void {
     const { clock, own } = this.#context
@@ -328,9 +337,12 @@ export class Swim {
       packetsSentTotal: this.#gossiper.packetsSentTotal,
       packetsReceivedTotal: this.#packetsReceivedTotal,
       packetsRefusedTotal: this.#packetsRefusedTotal,
-      /** Packets and exchanges that no known key has signed. 0 without keys. */
+      /**
+       * The number of received gossip messages without a valid signature. 0 if this member has no
+       * keys.
+       */
       packetsUnsignedTotal: this.#parts.unsignedTotal?.() ?? 0,
-      /** The awareness score, from 0 (healthy) to 3. */
+      /** Lifeguard's measure of this member's own health, from 0 (healthy) to 3. */
       localHealth: this.#context.awareness.score,
     }
   }
@@ -350,8 +362,8 @@ export class Swim {
 
   /**
    * Runs the handler of a timer, a packet or an exchange. If the process has just resumed from a
-   * pause, running probes are cancelled and suspicions are extended first. They would time out
-   * because of the pause, not because a peer has failed.
+   * pause, running probes are cancelled and suspicions are extended first. Otherwise they would
+   * time out because of the pause, and healthy peers would be declared dead.
    */
   #handleEvent(fn: () => void): void {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
@@ -485,8 +497,9 @@ export class Swim {
     }
     this.#probedMs = clock.now()
     const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
-    // If the sender is suspect, dead or replaced in this member's list, it gets that record, so
-    // that it can refute it or exit.
+    // If this member's list shows the sender of the ping as suspect or dead, that record is sent
+    // along with the ack, so that the sender can refute it. If the list shows a newer process with
+    // the sender's name, the record tells the sender to exit.
     const known = list.get(source.name)
     const tells = known !== undefined && (known.state !== 'alive' || known.generation > source.generation)
     if (tells) this.#gossiper.send(to, { type: 'member', record: known }, ack)
@@ -496,9 +509,10 @@ export class Swim {
   // Push/pull.
 
   /**
-   * Merges the member records of a push/pull. Records about the local member are handled first,
-   * because they may raise its generation. The generation must be final before other members become
-   * known, because connections to them are opened with it.
+   * Merges the member records that a peer has sent in a push/pull. Records about the local member
+   * are handled first, because they may force it to raise its generation. Learning of other members
+   * opens connections to them, and the handshakes of those connections must carry the final
+   * generation.
    */
   #merge({ source, records }: PushPull): void {
     const { list, logger } = this.#context

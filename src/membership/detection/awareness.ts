@@ -20,7 +20,10 @@ export class Awareness {
     this.score = Math.min(MAX_SCORE, Math.max(0, this.score + delta))
   }
 
-  /** Raises the score if the event loop has delayed a timer of this member by `lagMs`. */
+  /**
+   * Raises the awareness score (Lifeguard's measure of this member's own poor health), because a
+   * slow event loop has delayed a timer by `lagMs`.
+   */
   observeLag(lagMs: number): void {
     this.apply(Math.floor(Math.max(0, lagMs) / LAG_POINT_MS))
   }

@@ -6,10 +6,10 @@
  * further suspicions shorten. An update about a newer process of a name ends the earlier process
  * first.
  *
- * A `dead` state that another member has concluded is treated as `suspect` if it comes from a
- * push/pull, or if the local member does not suspect that member or has only just begun to. A live
- * member can then refute it. Without this rule, a member that was isolated, and has declared all
- * others dead, would be believed when it returns.
+ * An update that declares a member dead is weakened to `suspect` in two cases: if it arrives in a
+ * push/pull, or if the local member has not already suspected that member for a while. A member
+ * that is in fact alive can then refute the suspicion. Without this rule, a member that was
+ * isolated, and has declared all others dead, would be believed when it returns.
  */
 import { isLive } from '../../model/member-state.ts'
 import type { Context } from '../context.ts'
@@ -58,9 +58,9 @@ export class MemberStates {
   }
 
   /**
-   * Applies a record that the member `source` has sent in a push/pull. If the record declares a
-   * member dead that is considered live here, it counts only as a suspicion, so that the member can
-   * refute it.
+   * Applies a member record that `source` has sent in a push/pull. If the record declares a member
+   * dead, but that member is live in the local list, the record counts only as a suspicion. The
+   * suspected member then has a chance to refute it.
    */
   applyPushPull(record: MemberRecord, source: string): void {
     const known = this.#context.list.get(record.name)
@@ -119,8 +119,9 @@ export class MemberStates {
   }
 
   /**
-   * Marks a member's known process as dead, because a newer process with the same name has
-   * appeared. This death is not gossiped, because the record of the newer process implies it.
+   * Marks the old process of a member as dead, because a newer process with the same member name
+   * has appeared. The death is not gossiped, because other members infer it from the record of the
+   * newer process.
    */
   #end(known: MemberRecord): MemberRecord {
     const ended: MemberRecord = { ...known, state: 'dead' }
@@ -144,8 +145,8 @@ export class MemberStates {
   }
 
   /**
-   * Whether the given member has had no chance to refute a suspicion, because the local member does
-   * not suspect it or has only just begun to.
+   * Whether the given member has had no chance yet to refute a suspicion. That is the case if the
+   * local member does not suspect it, or began to suspect it only a moment ago.
    */
   #wasNotHeard(known: MemberRecord): boolean {
     return (
@@ -161,8 +162,8 @@ export class MemberStates {
 }
 
 /**
- * Whether the change from one record to the other causes a `memberChanged` event. A higher
- * incarnation alone does not.
+ * Whether two records of a member differ enough to cause a `memberChanged` event. A difference in
+ * the incarnation alone causes no event.
  */
 function isReported(a: MemberRecord, b: MemberRecord): boolean {
   return (

@@ -7,9 +7,10 @@
  * ends without any ack. A relay that gets no response sends a nack. If nacks are missing too, the
  * problem is probably on this side, and the awareness score rises.
  *
- * An urgent probe, after a stream has broken, also has the relays connect over TCP. If the port is
- * closed for this member and for a relay, no stream is open, and no ack arrives on any path within
- * `CLOSED_PORT_WAIT_MS`, the process has ended. It is declared dead without a suspicion.
+ * When a stream to a member breaks, an urgent probe starts, in which the relays also connect over
+ * TCP. The probed member is declared dead without a suspicion period if three conditions hold: both
+ * this member and a relay find its port closed, no stream to it is open, and no ack arrives within
+ * `CLOSED_PORT_WAIT_MS`.
  */
 import type { Timer } from '../../lib/clock.ts'
 import type { Address } from '../../transport/transport.ts'
@@ -161,7 +162,10 @@ export class Prober {
     })
   }
 
-  /** Ends all probes without a result. Used after a pause and before the member leaves. */
+  /**
+   * Cancels all running probes, without suspecting their targets. Called after this process was
+   * paused, and before this member leaves the cluster.
+   */
   reset(): void {
     for (const sequence of [...this.#probes.keys()]) this.#end(sequence)
     for (const sequence of [...this.#relayed.keys()]) this.#endRelayed(sequence)

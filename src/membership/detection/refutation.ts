@@ -18,7 +18,10 @@ export class Refutation {
   readonly #context: Context
   readonly #gossiper: Gossiper
   #superseded = false
-  /** The highest incarnation for which the event `declaredDead` was reported, or `null`. */
+  /**
+   * The highest incarnation of this member that was reported to the listener as declared dead, or
+   * `null` if this member was never declared dead.
+   */
   #declaredDeadIncarnation: number | null = null
   refutationsTotal = 0
 
@@ -52,7 +55,8 @@ export class Refutation {
   #refute(update: MemberRecord): void {
     const { awareness, events, logger, own } = this.#context
     const { incarnation, meta, state } = own.record
-    // A member that has left refutes nothing.
+    // Once this member has left the cluster, it no longer refutes claims that it is suspect or
+    // dead.
     if (state === 'left') return
     if (update.confirmedGone) {
       if (update.meta.uid === meta.uid) this.onReplaced()

@@ -10,8 +10,9 @@
 import { PROBE_INTERVAL_MS, SUSPICION_MAX_MULTIPLIER, SUSPICION_MULTIPLIER } from '../options.ts'
 
 /**
- * In a cluster with fewer members than this, a suspicion needs no confirmation by a second member,
- * and has the short timeout from the start.
+ * In a cluster with fewer members than this, a suspected member gets the short timeout for its
+ * refutation from the start. In larger clusters, it gets a long timeout until a second member also
+ * suspects it.
  */
 const MIN_MEMBERS_TO_CONFIRM = 4
 
@@ -53,8 +54,8 @@ export class Suspicion {
   }
 
   /**
-   * Whether the suspect has not yet had time to hear of the suspicion and refute it. Half of the
-   * shortest timeout is enough for both.
+   * Whether the suspicion is so recent that the suspected member cannot have heard of it and
+   * refuted it yet. That is assumed for the first half of the shortest suspicion timeout.
    */
   isTooYoung(nowMs: number): boolean {
     return nowMs - this.#startMs < this.#shortestMs / 2

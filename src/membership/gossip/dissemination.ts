@@ -14,8 +14,8 @@ interface Broadcast {
 }
 
 /**
- * How often each member sends one update: 4 times in a cluster of up to 9 members, 8 times with up
- * to 99.
+ * Returns how many times each member gossips an update: 4 times in a cluster of up to 9 members,
+ * and 8 times in a cluster of up to 99.
  */
 export function retransmitLimit(members: number): number {
   return RETRANSMIT_MULTIPLIER * Math.ceil(Math.log10(members + 1))
@@ -38,8 +38,9 @@ export class Dissemination {
   }
 
   /**
-   * Returns updates that fit into `maxBytes`, at most `maxMessages`, and counts them as sent. O(n
-   * log n) in the length of the queue.
+   * Selects queued updates for one gossip packet: at most `maxMessages`, with at most `maxBytes` in
+   * total. An update is removed from the queue when it has been selected `limit` times. O(n log n)
+   * in the length of the queue.
    */
   take(maxBytes: number, maxMessages: number, limit: number): Buffer[] {
     const taken: Buffer[] = []

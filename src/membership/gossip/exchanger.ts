@@ -1,12 +1,14 @@
 /**
- * Exchanger: push/pull, pings and echoes over TCP.
+ * Exchanger: the parts of gossip that use TCP. These are the push/pull of member lists, pings, and
+ * echo messages that test whether large packets get through.
  *
  * In a push/pull, both sides send all their records. The response is sent after merging, because
  * two members with different records would not agree otherwise. Exchanges of an unknown type, which
  * later versions may add, get no response.
  *
- * A push/pull names its receiver, unless it goes to a seed without a name. Another member at that
- * address responds only with its own record, and neither side merges anything.
+ * A push/pull names its intended receiver, unless it goes to a seed whose name is unknown. If a
+ * different member has the address, that member responds only with its own record, and neither side
+ * merges anything.
  *
  * A member of another protocol version ignores a push/pull, so it looks like an unreachable one. A
  * version check tells the two cases apart. That matters because a starting member may serve without
@@ -32,8 +34,8 @@ export class Exchanger {
   #stranger = ''
 
   /**
-   * `merge` is called with the records of another member, and `refused` with the reason why a
-   * message is invalid.
+   * The exchanger calls `merge` with the member records that a peer has sent in a push/pull. It
+   * calls `refused` with the reason when it rejects a message.
    */
   constructor(
     context: Context,
@@ -52,8 +54,9 @@ export class Exchanger {
     exchanges.onExchange((message, from, respond) => {
       handleEvent(() => {
         const asked = this.#decode(message, from)
-        // The sender has a different `unshardedDatabases` setting. It still gets a response, which
-        // it will reject for the same reason, so that it learns of the mismatch too.
+        // The sender's message was rejected, because the sender has a different
+        // `unshardedDatabases` setting. A response is sent anyway. The sender will reject it for
+        // the same reason, and so learns of the mismatch too.
         if (asked === 'sharding') respond(codec.encodeExchange(this.#state([])))
         else if (asked?.type === 'push-pull') {
           const isReceiver = asked.receiver === '' || asked.receiver === own.record.name
@@ -90,8 +93,8 @@ export class Exchanger {
   }
 
   /**
-   * Asks the member at an address for its protocol versions. If they are incompatible, decoding the
-   * response reports the mismatch.
+   * Asks the member at an address which protocol versions it supports. If they are incompatible
+   * with this member's versions, the decoder rejects the response, and the mismatch is logged.
    */
   checkVersion(to: Address): void {
     const { codec, exchanges, own, handleEvent } = this.#context

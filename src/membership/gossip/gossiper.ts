@@ -60,7 +60,8 @@ export class Gossiper {
   }
 
   /**
-   * Starts an extra gossip round, at the earliest `PROMPT_GOSSIP_INTERVAL_MS` after the last one.
+   * Starts an extra gossip round, so that an urgent update spreads quickly. The round is delayed if
+   * the previous extra round was less than `PROMPT_GOSSIP_INTERVAL_MS` ago.
    */
   promptly(): void {
     const { clock, later } = this.#context

@@ -6,9 +6,9 @@
  * partition find each other again. All intervals are random within limits, so that pods that start
  * together do not act together. A seed is skipped while its member is live. Callers pass the time.
  *
- * Only one member may join through a seed: the member that the seed names, or else the first member
- * found at its address. The reason is that a member of another cluster may get the same address
- * later.
+ * Each seed is tied to one member name: the configured name, or else the name of the first member
+ * found at the seed's address. Any other member at that address is ignored. The reason is that a
+ * member of another cluster may get the same address later.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Address } from '../../transport/transport.ts'
@@ -17,11 +17,15 @@ import type { Destination } from '../record.ts'
 
 export interface Seed {
   readonly address: Address
-  /** The name of the only member that may join through this seed. `undefined` admits any member. */
+  /**
+   * The name of the member that is expected at this seed's address. A different member at that
+   * address is ignored. `undefined` accepts any member.
+   */
   name: string | undefined
   /**
-   * The name of the member that has responded at this seed. A seed that is a host name never equals
-   * a member's own address, so only this name shows whether the seed's member is live.
+   * The name of the member that has responded at this seed's address. It is needed to tell whether
+   * the seed's member is live if the seed is a host name, because a host name cannot be matched
+   * with the IP addresses in the member list.
    */
   responder?: string
   attempts: number
@@ -53,9 +57,9 @@ export class Seeds {
   }
 
   /**
-   * Returns up to `count` seeds that are due to be contacted, in the order of the list. The caller
-   * must call `tried` for each, and until then the seed is not returned again. `liveAt` returns the
-   * name of the live member at a seed, if any. Such seeds are skipped.
+   * Returns up to `count` seeds that are due to be contacted, in the order of the list. A seed is
+   * skipped if `liveAt` finds a live member at its address. The caller must call `tried` for each
+   * returned seed, and the seed is not returned again before that call.
    */
   takeDue(nowMs: number, count: number, liveAt: (seed: Seed) => string | undefined): Seed[] {
     const due: Seed[] = []
@@ -72,8 +76,8 @@ export class Seeds {
   }
 
   /**
-   * Ends a contact with the seed, and plans the next one. `name` is the member that responded, if
-   * any.
+   * Records that an attempt to contact the seed has ended, and schedules the next attempt. `name`
+   * is the name of the member that responded, if any.
    */
   tried(seed: Seed, name: string | undefined, joined: boolean, nowMs: number): void {
     seed.busy = false

@@ -1,8 +1,9 @@
 /**
  * Key ring: signs messages with its first key and accepts the signatures of all its keys.
  *
- * A signature is HMAC-SHA-256 (RFC 2104), cut to 16 bytes (section 5), over the purpose, the
- * context and the message. It is appended to the message, where members without keys ignore it. A
+ * A signature is an HMAC-SHA-256 (RFC 2104), cut to 16 bytes (section 5). It covers the message,
+ * the kind of message (its purpose), and for a response also the signature of the request (its
+ * context). The signature is appended to the message, where members without keys ignore it. A
  * running cluster can therefore start to sign: first all members sign and accept everything
  * (`verifies` false), then all verify.
  *
@@ -62,8 +63,8 @@ export class KeyRing {
 }
 
 function codeOf(key: Buffer, purpose: Purpose, message: Buffer, context: Buffer): Buffer {
-  // The context has a fixed length for each purpose, so that different inputs cannot concatenate to
-  // the same bytes.
+  // For each purpose, `context` has a fixed length. So no bytes can be shifted between `context`
+  // and `message` to forge a different message with the same signature.
   return createHmac('sha256', key)
     .update(`${purpose}\0`)
     .update(context)

@@ -36,8 +36,8 @@ export class SignedExchanges implements ExchangeTransport {
   }
 
   /**
-   * Number of requests and responses without a valid signature. They are dropped, or accepted if
-   * the key ring does not verify.
+   * The number of received requests and responses without a valid signature. They are counted
+   * whether they were dropped or, with verification turned off, accepted.
    */
   get unsignedTotal(): number {
     return this.#unsignedTotal
@@ -57,8 +57,8 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const { content, proven } = this.#open('response', signed, code)
-      // An empty response means that the peer has rejected the request's signature. So the exchange
-      // fails even if this member accepts unsigned messages.
+      // A peer sends an empty response if it has rejected the request's signature. So an empty
+      // response fails the exchange, even if this member accepts unsigned messages.
       if (proven || (!this.#ring.verifies && content.length > 0)) done(null, content)
       else {
         this.#rejectedMs = this.#clock.now()
@@ -75,8 +75,9 @@ export class SignedExchanges implements ExchangeTransport {
         return
       }
       const message = proven ? content.subarray(0, Math.max(0, content.length - NONCE_BYTES)) : content
-      // A response is signed together with the signature of its request. A sender without keys has
-      // sent no signature and will not check the response, so zeros are used instead.
+      // The signature of a response also covers the signature of its request. If the sender has no
+      // keys, the request has no signature, and zeros take its place. Such a sender does not verify
+      // the response anyway.
       const asked = proven ? signed.subarray(content.length) : Buffer.alloc(CODE_BYTES)
       handle(message, from, (response) =>
         respond(Buffer.concat([response, this.#ring.sign('response', response, asked)])),
@@ -85,8 +86,8 @@ export class SignedExchanges implements ExchangeTransport {
   }
 
   /**
-   * Verifies and removes the signature. If it is not valid, `proven` is false and `content` has all
-   * the bytes.
+   * Verifies the signature at the end of a message, and returns the message without it. If the
+   * signature is invalid, returns the message unchanged, with `proven` set to false.
    */
   #open(
     purpose: 'request' | 'response',

@@ -6,9 +6,10 @@
  * Packets without a valid code are dropped and counted before their content is read. Nothing is
  * encrypted: names, addresses and states are visible on the network.
  *
- * Repeating a recorded packet has little effect. Old updates lose against newer ones. A member that
- * everybody has forgotten may appear again, is suspected and declared dead. An ack must have the
- * number of a running probe, which starts at random. Each repeated ping causes one small packet.
+ * An attacker gains little by replaying a recorded packet. Old updates lose against newer ones. A
+ * member that everybody has forgotten may appear again, is suspected and declared dead. An ack must
+ * have the number of a running probe, which starts at random. Each repeated ping causes one small
+ * packet.
  */
 import type { Address, PacketTransport } from '../../transport/transport.ts'
 import { CODE_BYTES, type KeyRing } from './key-ring.ts'
@@ -26,8 +27,8 @@ export class SignedPackets implements PacketTransport {
   }
 
   /**
-   * Number of packets without a valid signature. They are dropped, or accepted if the key ring does
-   * not verify. 0 without keys.
+   * The number of received packets without a valid signature. They are counted whether they were
+   * dropped or, with verification turned off, accepted. Always 0 if this member has no keys.
    */
   get unsignedTotal(): number {
     return this.#unsignedTotal

@@ -108,8 +108,8 @@ const ack: Layout<Omit<Ack, 'type'>> = {
 }
 
 /**
- * Returns the wire layout of a member record. The record is encoded to bytes, and the layout
- * `field` writes and reads those bytes.
+ * Returns a wire layout for a member record that is nested in a message. `field` is the layout of
+ * the byte string that holds the encoded record.
  */
 function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
   return {
@@ -132,8 +132,8 @@ const BODIES = {
   /** A ping. The receiver responds with an ack only if it is the process that `target` names. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
   /**
-   * Asks a relay to ping `target`. The relay sends a nack if it has no response after
-   * `nackAfterMs`, or finds the port closed.
+   * Asks the receiver to ping `target` on the sender's behalf. The receiver replies with a nack if
+   * `target` has not responded after `nackAfterMs`, or if the port of `target` is closed.
    */
   'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16, triesPort: bool }),
   ack,
@@ -145,8 +145,8 @@ const BODIES = {
    */
   'push-pull': struct({ source: identity, receiver: text, records: list(recordCount, recordIn(shortBlock)) }),
   /**
-   * An echo, which tests whether large messages get through. The process that `target` names sends
-   * it back unchanged.
+   * A padded message that tests whether large packets get through. The process that `target` names
+   * sends it back unchanged.
    */
   echo: struct({ target: identity, padding: shortBlock }),
 } satisfies Record<MessageType, unknown>

@@ -17,7 +17,10 @@ export const MAX_NAME_BYTES = 128
  */
 const MAX_EXTRA_BYTES = 256
 
-/** The index is the number on the wire, so new states must be added at the end. */
+/**
+ * The member states. A state is encoded as its index in this list, so new states must be added at
+ * the end.
+ */
 const STATES: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 const FLAG_CONFIRMED_GONE = 1
 const FLAG_LEAVING = 1
