@@ -4,10 +4,10 @@
  * All calls of one turn of the event loop to one member are sent as one message. Numbers match
  * responses to calls.
  *
- * Calls use the connection that this member has opened, and arrive in order. Batches of forwarded
- * operations need no order. So if responses are about to be sent on the connection that the other
- * member has opened, a batch is sent along with them. Two members that forward to each other then
- * need half as many messages.
+ * Two members have two request connections, one opened by each. Calls normally use the connection
+ * that the caller has opened, so they arrive in order. Batches of forwarded client operations need
+ * no order, so a batch may use the other connection if it can share a message with responses that
+ * are waiting there. Two members that forward to each other then need half as many messages.
  *
  * A call fails with `unreachable` if it was certainly not sent, `lost` if it may have arrived
  * (broken connection or timeout), `busy` if too much is queued for the member (backpressure), and
@@ -58,9 +58,9 @@ const FLUSH_BYTES = 1024 * 1024
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024
 const OUTBOX_BYTES = 4096
 /**
- * A batch of forwarded requests may be sent on a connection that the peer has opened. If the batch
- * gets no response within this time, that connection is closed. Keepalive pings detect a dead
- * outgoing connection within the same time (grpc.ts).
+ * The timeout for a batch of forwarded requests that is sent on an incoming connection, which the
+ * peer has opened. If the batch gets no response in this time, the connection is considered dead
+ * and is closed. For outgoing connections, keepalive pings detect a failure just as fast (grpc.ts).
  */
 const SILENT_MS = 3000
 
@@ -122,8 +122,9 @@ export class Calls implements LinkUser {
   }
 
   /**
-   * Sends a request to a member, and copies the body before it returns. With `now`, the request and
-   * everything queued before it are sent at once instead of at the end of the turn.
+   * Sends a request to a member. The body is copied, so the caller may reuse its buffer. Requests
+   * are normally sent at the end of this turn of the event loop. If `now` is true, this request and
+   * everything queued before it are sent at once.
    */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
     const dialled = this.#outboxes.get(name)
@@ -141,9 +142,9 @@ export class Calls implements LinkUser {
   }
 
   /**
-   * Chooses the connection for a batch of forwarded requests. If a connection that the same peer
-   * has opened has responses waiting to be sent, the batch shares their message. Otherwise it uses
-   * the outgoing connection, `dialled`.
+   * Chooses the connection for a batch of forwarded requests. If an incoming connection from the
+   * same peer has responses waiting to be sent, that connection is chosen, so that the batch and
+   * the responses share one message. Otherwise the outgoing connection `dialled` is chosen.
    */
   #responding(dialled: Outbox): Outbox {
     const { name, generation } = dialled.peer
@@ -172,8 +173,9 @@ export class Calls implements LinkUser {
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
-        // Also fail the calls that were sent on connections that the peer has opened. The peer may
-        // be dead although those connections still look open.
+        // The outgoing connection to the peer has broken, so the peer may be dead. Calls that were
+        // sent over the peer's own connections to this member are failed too, even if those
+        // connections still look open.
         for (const accepted of this.#accepted.get(link.peer.name) ?? []) accepted.abandonCalls()
       },
     }
@@ -276,7 +278,10 @@ class Outbox {
     return !this.#closed && this.#writer.length > 0
   }
 
-  /** Why a call with a body of this size cannot be sent, or `null`. */
+  /**
+   * Returns the reason why a call with a body of this size cannot be sent, or `null` if it can be
+   * sent.
+   */
   refusal(bodyBytes: number): CallFailure | null {
     if (bodyBytes > MAX_BODY_BYTES) return 'too large'
     return this.queuedBytes + bodyBytes > MAX_QUEUED_BYTES ? 'busy' : null
@@ -322,7 +327,10 @@ class Outbox {
     this.put(kind, Shape.ResponseTooLarge, number, NO_BYTES)
   }
 
-  /** Appends an item to the message of this turn. The body must not exceed `MAX_BODY_BYTES`. */
+  /**
+   * Appends a call, notification or response to the message that is sent at the end of this turn of
+   * the event loop. The body must not exceed `MAX_BODY_BYTES`.
+   */
   put(kind: number, shape: Shape, number: number, body: Buffer): void {
     if (this.#closed) return
     if (this.#writer.length > 0 && this.#writer.length + HEADER_BYTES + body.length > FLUSH_BYTES) this.flush()

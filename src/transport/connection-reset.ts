@@ -15,7 +15,8 @@ import type { Socket } from 'node:net'
  */
 export function reset(session: Http2Session): void {
   if (session.destroyed || !session.socket?.writable) return
-  // A TLS socket cannot be reset, and only its private `_parent` leads to the TCP socket.
+  // A TLS socket has no way to send a TCP reset. So the underlying TCP socket is used, which is
+  // reachable only through the private property `_parent`.
   const tcp = (session.socket as { readonly _parent?: Socket | null })._parent ?? session.socket
   if (tcp.writable) tcp.resetAndDestroy()
 }

@@ -2,8 +2,9 @@
  * gRPC buffers: frees the memory that grpc-js uses for a large message.
  *
  * grpc-js copies a message into a frame to send it, and collects the chunks of a frame that it
- * receives. It keeps both until the next message, so they outlive collections of the young
- * generation (lib/garbage.ts). It offers no access to them, so they are found at the HTTP/2 stream.
+ * receives. It keeps these buffers until the next message, so they survive V8's minor garbage
+ * collections and stay allocated for long (lib/garbage.ts). grpc-js offers no access to the
+ * buffers, so this file intercepts them at the HTTP/2 stream.
  *
  * A frame is `u8 is compressed | u32 length | message`, see "gRPC over HTTP2". The stream must be
  * the only one of its connection, because all chunks of one read from the socket share a buffer.

@@ -5,7 +5,8 @@
  *
  * By default, grpc-js keeps dead connections for minutes, waits up to 120 s between attempts, and
  * shares one connection between all clients of the same address. The options below change that.
- * `queuedBytes` counts what the stream has not sent, because grpc-js does not limit its queue.
+ * grpc-js also does not limit its send queue, so each stream counts its unsent bytes in
+ * `queuedBytes`.
  *
  * With member keys, connections use TLS (stream-security.ts). Anybody can connect to this port.
  * Until a connection has identified itself, it is untrusted and may send only a few KiB. grpc-js
@@ -52,15 +53,15 @@ const WINDOW_BYTES = 4 * 1024 * 1024
 /** The largest protobuf header before a payload: the tag and a length of up to five bytes. */
 const HEADER_BYTES = 6
 /**
- * Messages of at least this size are copied to pooled memory. For shorter ones, the pool would hold
- * more memory than it saves.
+ * Outgoing messages of at least this size are copied into buffers from a pool. Shorter messages get
+ * ordinary buffers, because pooling them would tie up more memory than it saves.
  */
 const MIN_POOLED_BYTES = 2048
 
 /**
- * When a member has left, the connections to it are closed one at a time, this many ms apart.
- * Closing one takes grpc-js a few ms of CPU time. Closing all at once, just when the cluster view
- * is recomputed too, would delay requests.
+ * When a member has left the cluster, the connections to it are closed one at a time, this many ms
+ * apart. grpc-js needs a few ms of CPU time to close a connection. Closing all of them at once
+ * would delay requests, especially since the cluster view is recomputed at the same moment.
  */
 const HANG_UP_MS = 100
 
@@ -94,9 +95,10 @@ const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepa
 type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
 
 /**
- * Called once when a stream has ended. The cause is `left` if the local member closed the stream
- * because the peer has left the cluster, and `closed` if it did so for another reason. It is
- * `broken` if the local member did not close the stream.
+ * A callback that releases a stream's connection, and is called once when the stream has ended. The
+ * cause `broken` means that the stream ended without being closed locally. `left` means that the
+ * local member closed it because the peer has left the cluster. `closed` means that the local
+ * member closed it for any other reason.
  */
 type Release = (cause: 'broken' | 'closed' | 'left') => void
 
@@ -111,8 +113,8 @@ subscribe(STREAM_DIALLED, (message) => {
 })
 
 /**
- * The limits for a connection before its handshake. HTTP/2 needs about 400 bytes before the first
- * message, and the largest handshake 2,700 bytes.
+ * The limits for incoming connections whose peer has not identified itself yet. `maxBytesEach` must
+ * cover about 400 bytes of HTTP/2 setup, plus a handshake message of up to 2,700 bytes.
  */
 const UNTRUSTED_LIMITS: UntrustedLimits = {
   maxConnections: 64,
@@ -141,8 +143,8 @@ export class GrpcStreams implements StreamTransport {
   readonly #security: StreamSecurity
   readonly #tls: TlsServer
   /**
-   * The addresses that are dialled without TLS, because the last attempt with TLS failed. Unused if
-   * TLS is required.
+   * The peer addresses to which the next connection is made without TLS, because the last attempt
+   * with TLS failed. The set is not used if TLS is required.
    */
   readonly #plaintext = new Set<Address>()
   /**
@@ -222,8 +224,9 @@ export class GrpcStreams implements StreamTransport {
       isConnected = true
     })
     const stream = this.#track(call, handlers, (cause) => {
-      // Closing the connection may be delayed only if it is established and has nothing left to
-      // send. Otherwise it would go on delivering messages after the stream was closed.
+      // When a peer has left, its connections are closed with a delay, to spread the CPU cost. The
+      // delay is allowed only for an established connection with nothing left to send. Any other
+      // connection could still deliver messages after its stream was closed.
       const mayWait = isConnected && stream.queuedBytes === 0 && this.#hangUps.length < CHANNELS.length
       if (cause === 'broken') client.close()
       else if (cause === 'closed' || !mayWait) hangUp()
@@ -257,7 +260,10 @@ export class GrpcStreams implements StreamTransport {
     call.once('data', () => call.off('error', failed))
   }
 
-  /** Called for the streams of all HTTP/2 servers of the process, before gRPC receives them. */
+  /**
+   * Prepares an incoming HTTP/2 stream before gRPC receives it. Node.js calls this hook for all
+   * HTTP/2 servers of the process, so streams on other ports are ignored.
+   */
   readonly #started = (message: unknown): void => {
     const { stream, headers } = message as { readonly stream: ServerHttp2Stream; readonly headers: IncomingHttpHeaders }
     const session = stream.session as ServerHttp2Session | undefined
@@ -288,7 +294,8 @@ export class GrpcStreams implements StreamTransport {
     const { socket, session = null } = this.#connections.get(name) ?? {}
     if (socket === undefined || session === null || session.destroyed) return
     this.#untrusted.trust(socket)
-    // A trusted peer gets the large flow-control window, for the connection and for its streams.
+    // Now that the peer has identified itself, it gets the large HTTP/2 flow-control window, for
+    // the connection and for its streams.
     session.setLocalWindowSize(WINDOW_BYTES)
     session.settings({ initialWindowSize: WINDOW_BYTES })
   }
@@ -328,7 +335,10 @@ function nameOf({ remoteAddress, remotePort }: Pick<Socket, 'remoteAddress' | 'r
   return `${remoteAddress}:${remotePort}`
 }
 
-/** Calls `then` with the first byte that arrives, which stays in the socket. */
+/**
+ * Peeks at the first byte that arrives on the socket, and passes it to `then`. The byte is not
+ * consumed.
+ */
 function whenSent(socket: Socket, then: (first: number) => void): void {
   const failed = (): void => {}
   socket.on('error', failed)
@@ -363,9 +373,9 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
       if (over) return
       const { length } = message
       queuedBytes += length
-      // A large message is copied into pooled memory, unless its buffer has free space for the
-      // header. If the stream breaks, that memory is not returned to the pool, and the garbage
-      // collector frees it.
+      // A large message is copied into a buffer from the pool, unless its own buffer has space for
+      // the protobuf header in front of it. If the stream breaks, the pooled buffer is never
+      // returned to the pool, and the garbage collector frees it.
       const pooled = headroom >= HEADER_BYTES || length < MIN_POOLED_BYTES ? null : memory.allocate(length)
       pooled?.set(message)
       call.write(pooled === null ? encodePayload(message, headroom) : encodePayload(pooled, MESSAGE_HEADROOM), () => {

@@ -6,8 +6,9 @@
  * Incoming streams are accepted after their handshake, also from processes that gossip has not
  * reported yet. When a process ends, its streams are closed.
  *
- * Both messages of the handshake are padded to more than one packet. On a path that loses large
- * packets, a stream then does not open, instead of breaking with the first data again and again.
+ * Both messages of the handshake are padded to more than one packet. So on a network path that
+ * loses large packets, the handshake fails. Without the padding, the stream would open, break at
+ * its first large message, and repeat that forever.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
@@ -35,8 +36,9 @@ export interface Link {
   readonly channel: Channel
   /**
    * Queues a message for sending. `headroom` is the number of unused bytes before the message in
-   * its underlying buffer. If they suffice for the transport's header, the message is sent without
-   * a copy, and must not change until the peer has acknowledged it.
+   * its underlying buffer. If the transport's header fits into these bytes, the message is sent
+   * without being copied. The caller must then leave the buffer unchanged until the peer has
+   * acknowledged the message.
    */
   send(message: Buffer, headroom?: number): void
   readonly queuedBytes: number
@@ -78,8 +80,8 @@ const MAGIC = Buffer.from('JKDW')
 /** The result of a handshake: the first byte after `MAGIC` in the response to a hello. */
 const Handshake = { Accepted: 0, Refused: 1 } as const
 /**
- * The reason that a rejected peer is told. It reveals nothing about this member, because anybody
- * may connect.
+ * The reason that a peer is given when its handshake is rejected. The text reveals nothing about
+ * this member, because anybody may connect.
  */
 type Refusal = 'another cluster' | 'another protocol' | 'another member, or another generation of it' | 'no hello'
 /**
@@ -170,8 +172,9 @@ export class Links {
   }
 
   /**
-   * Reads the hello of an incoming stream and responds to it. Returns the peer, or `null` if it was
-   * rejected. The details of a rejection go only to this member's log.
+   * Reads the handshake message (the hello) of an incoming stream, and responds to it. Returns the
+   * peer's identity, or `null` if the peer was rejected. The details of a rejection are logged
+   * here, and are not sent to the peer.
    */
   #readHello(message: Buffer, stream: MessageStream): PeerIdentity | null {
     const self = this.#options.self()
@@ -327,8 +330,8 @@ function linkOver(stream: MessageStream, peer: PeerIdentity, channel: Channel, g
 }
 
 /**
- * Reads the response to a hello. Returns `null` if the handshake was accepted, else the reason for
- * the rejection.
+ * Reads the peer's response to this member's handshake message. Returns `null` if the peer has
+ * accepted the handshake, and otherwise the reason for the rejection.
  */
 function readWelcome(message: Buffer): string | null {
   try {

@@ -21,8 +21,8 @@ import type { PeerIdentity } from './links.ts'
 const AVOID_RELAY_MS = 500
 const MAX_AVOIDED_RELAYS = 4096
 /**
- * The caller's timeout exceeds the relay's by this time, so that the relay's report of a failure
- * arrives first.
+ * For a relayed call, the caller's timeout is this much longer than the timeout on the relaying
+ * member. So if the call fails there, the caller learns the reason before its own timeout expires.
  */
 const MARGIN_MS = 50
 /** Limit for the timeout of a call. */
@@ -63,7 +63,10 @@ export class Relay {
   readonly #clock: Clock
   readonly #random: Random
   readonly #others: () => Iterable<PeerIdentity>
-  /** For each receiver: the relay that its last successful call went through. */
+  /**
+   * For each member that was called through a relay: the name of the member that relayed the last
+   * successful call.
+   */
   readonly #lastRelays = new Map<string, string>()
   /**
    * For each relay that has failed to reach a receiver: when that relay may be used for that
@@ -99,7 +102,8 @@ export class Relay {
     const others = [...this.#others()]
     const to = others.find((other) => other.name === name)
     const via = to === undefined ? undefined : this.#chooseRelay(name, others)
-    // Without a relay, the call fails like any call without a connection.
+    // No member can relay the call. It is then made directly, so that it fails in the usual way for
+    // a missing connection.
     if (to === undefined || via === undefined) this.#calls.call(name, kind, body, timeoutMs, done)
     else this.#callVia(via, to, kind, body, timeoutMs, done)
   }

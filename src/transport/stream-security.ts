@@ -12,9 +12,9 @@
  * contain the DNS name of the members, because the same authority may also issue certificates for
  * other purposes.
  *
- * As for gossip, a member authenticates itself with the first key, and all keys are accepted. A
- * running cluster starts with `required` false: members use TLS with those that support it and
- * accept plaintext.
+ * As in gossip, a member authenticates itself with the first key, and accepts all keys. To
+ * introduce TLS in a running cluster, `required` is false at first. Members then use TLS with the
+ * peers that support it, and plaintext with the others.
  */
 import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
@@ -46,7 +46,10 @@ const TLS = {
 } satisfies ConnectionOptions
 
 interface PreSharedKey {
-  /** Tells the other side which key is used, without revealing anything about the key. */
+  /**
+   * The TLS identity of the pre-shared key. It tells the peer which key is used, without revealing
+   * anything about the key.
+   */
   readonly identity: string
   readonly psk: Buffer
 }
@@ -121,7 +124,8 @@ export class StreamSecurity {
 function filesOf({
   certificate: { cert, key, ca },
 }: MemberCertificate): Pick<ConnectionOptions, 'cert' | 'key' | 'ca'> {
-  // Without an explicit list, Node.js would trust the public certificate authorities.
+  // If no certificate authority is configured, an empty list is passed. Without a list, Node.js
+  // would trust the public certificate authorities.
   return { cert, key, ca: ca ?? [] }
 }
 

@@ -17,8 +17,8 @@ import type { Done } from '../model/errors.ts'
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 
 /**
- * A message size that exceeds every common MTU, even that of jumbo frames. Such a message is sent
- * in at least one packet of the maximum size.
+ * A message size that exceeds every common MTU, even that of jumbo frames. A message of this size
+ * fills at least one packet completely, so it tests whether full-size packets get through.
  */
 export const ABOVE_ANY_MTU_BYTES = 10_000
 
@@ -91,8 +91,9 @@ export interface MessageStreamHandlers {
 }
 
 /**
- * Called for each incoming stream, and returns the handlers for it. The callee calls `introduced`
- * once the peer has identified itself. Until then, the peer may send only a short message.
+ * A handler that is called for each incoming stream, and returns the event handlers for that
+ * stream. It must call `introduced` once the peer has identified itself. Until then, the transport
+ * accepts only a short message from the peer.
  */
 export type AcceptStream = (stream: MessageStream, channel: Channel, introduced: () => void) => MessageStreamHandlers
 

@@ -1,8 +1,8 @@
 /**
  * Untrusted connections: incoming connections to the ports for members, until the other side has
- * identified itself. Their number, duration and received bytes are limited. Above a limit, the
- * oldest ones are closed. Members identify themselves at once, so idle connections cannot keep them
- * out.
+ * identified itself. Their number, duration and received bytes are limited. When a limit is
+ * exceeded, the oldest connections are closed. A real member identifies itself at once, so an
+ * attacker cannot lock it out with idle connections.
  */
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../lib/clock.ts'
