@@ -1,7 +1,8 @@
 /**
  * Clock synchronisation of one member. `ClusterTime` decides which time the member uses. This class
- * passes the result to the hybrid clock, to the time history, to the log, and to membership, which
- * tells the other members.
+ * passes that time on to the hybrid logical clock, to the record of how that clock has moved
+ * (`TimeHistory`), and to membership, which reports it to the other members. It also logs each
+ * adjustment.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -36,7 +37,10 @@ export class ClockSync {
     parts.hybrid.settled = false
   }
 
-  /** Whether this member has chosen its initial cluster time. Until then, it creates no stamps. */
+  /**
+   * Whether this member has chosen its initial cluster time. Until then, it creates no timestamps
+   * for versions or terms.
+   */
   get settled(): boolean {
     return this.#time.settled
   }

@@ -1,8 +1,10 @@
 /**
- * Cluster members: the members that this one expects, sees, and knows to be gone.
+ * Cluster members: tracks which members should exist, which are live, and which are known to be
+ * gone.
  *
- * Membership knows the live members, and discovery the expected ones. This class combines both into
- * the cluster view. `node.ts` passes it their events, and decides when a new view is created.
+ * Gossip reports the live members, and discovery lists the members that should exist. This class
+ * combines both into the cluster view. `node.ts` passes it the events of both, and decides when a
+ * new view is created.
  */
 
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
@@ -20,13 +22,13 @@ export interface ClusterMembersOptions {
   /** Number of copies in addition to the primary. */
   readonly replicas: number
   /**
-   * How long a starting member waits for expected members that it cannot reach, before it serves
-   * without them.
+   * How long a starting member waits for the other members that discovery lists. If it cannot reach
+   * them within this time, it serves without them.
    */
   readonly startWaitMs: number
   /**
-   * Whether discovery knows all expected members, as it does with Kubernetes. An absent member that
-   * discovery does not list is then assumed never to return.
+   * Whether discovery uses Kubernetes, and so knows every member that should exist. An absent
+   * member that discovery does not list is then assumed never to return.
    */
   readonly usesKubernetes: boolean
   /** How long an absent member stays on the ring. Default: `REJOIN_GRACE_MS`. */
@@ -46,12 +48,13 @@ export class ClusterMembers implements Members {
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
   /**
-   * For each process that gossip does not know, by name and generation: when it was first asked
-   * about, in monotonic ms. After `UNKNOWN_PROCESS_MS`, `isGone` reports such a process as ended.
+   * Tracks the processes that `isGone` was asked about but that gossip does not know. The key is
+   * the member name and generation, and the value is the time of the first such question, in
+   * monotonic ms. After `UNKNOWN_PROCESS_MS`, the process is assumed to have ended.
    */
   readonly #unknownSinceMs = new Map<string, number>()
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
-  /** When discovery was first loaded, in monotonic ms. */
+  /** When discovery delivered its first result, in monotonic ms. */
   #discoveredMs = Number.POSITIVE_INFINITY
   #viewedNames = ''
 
@@ -99,8 +102,8 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether the grace period of an absent member has ended since the last view was created. No
-   * event reports that, so the caller polls.
+   * Whether the cluster view must be recomputed, because an absent member's grace period has ended
+   * and the member has dropped off the hash ring. No event reports this, so the caller polls.
    */
   isViewOutdated(): boolean {
     return this.#ring.names(this.#clock.now()).join() !== this.#viewedNames
@@ -163,9 +166,9 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether this member may start serving without having met another member. That is so if no other
-   * member is expected, if the expected members are not running, or if they could not be reached
-   * for `startWaitMs`.
+   * Whether this member may start serving without having met another member. That is so if
+   * discovery lists no other member, if the listed members are not running, or if they have been
+   * unreachable for `startWaitMs`.
    */
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
@@ -191,8 +194,9 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether some member is not live, although it may be running or is expected to return soon. It
-   * is then unknown which feature level that member supports.
+   * Whether any member is absent that may still be running or is expected to return soon. The
+   * cluster's feature level is not raised in that case, because the absent member might not support
+   * the new level.
    */
   isAnyMissing(): boolean {
     if (!this.#membership.joined && !this.mayStartAlone()) return true
@@ -220,14 +224,15 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Returns the members that may be running although gossip does not show them as live. The names
-   * in `others` and the names that discovery expects are considered.
+   * Returns the names of the members that may be running although gossip does not show them as
+   * live. Only the members that discovery expects and those in `others` are checked.
    */
   #mayRun(others: readonly string[]): string[] {
     const { candidates, wanted } = this.#snapshot
     const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    // A member that has restored its data from disk also waits for pods that have not started yet,
-    // because their disks may have entries that it lacks.
+    // Pods that have not started yet are normally not waited for. But if this member has restored
+    // its data from disk, it waits for them too, because their disks may have entries that its own
+    // disk lacks.
     if (this.isRestored) notRunning.clear()
     else if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
@@ -239,8 +244,9 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * The name of a discovered candidate. If discovery knows only its address, this is the name of
-   * the member at that address, or else the address itself.
+   * Returns the member name of a candidate that discovery has found. If discovery knows only the
+   * candidate's address, the name is looked up in gossip by that address. If the lookup fails, the
+   * address serves as the name.
    */
   #nameOf({ name, address }: Candidate): string {
     return name ?? this.#membership.members().find((member) => member.address === address)?.name ?? `${address}`

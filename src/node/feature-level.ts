@@ -1,12 +1,13 @@
 /**
- * Feature level: which record types, key layouts and placements the members use. The levels are
- * listed at `FEATURE_LEVEL`, the reasons in docs/decisions/0025-feature-level.md.
+ * The feature level is a cluster-wide version number that determines which record types, key
+ * layouts and placement rules the members use. The levels are listed at `FEATURE_LEVEL`, the
+ * reasons in docs/decisions/0025-feature-level.md.
  *
  * Each member gossips the level that it uses and the highest one that it supports. It raises its
  * level in three cases, and never lowers it:
  *
  * - Another live member uses a higher level.
- * - All live members support a higher level, and none is missing.
+ * - All live members support a higher level, and no member is absent.
  * - All live members support a higher level that this member used before its restart.
  *
  * A member that does not support the level in use is unsupported. It gets no slots.
@@ -19,7 +20,7 @@ import { isLive } from '../model/member-state.ts'
 export interface FeatureLevelParts {
   readonly membership: Pick<Swim, 'members' | 'updateMeta'>
   readonly logger: Logger
-  /** Tells whether an expected member is missing. */
+  /** Tells whether any member is absent that may still be running or is expected to return. */
   readonly members: { isAnyMissing(): boolean }
   /** The highest level that this member supports. */
   readonly supportedLevel: number
@@ -38,7 +39,7 @@ export class FeatureLevel {
     this.#parts = parts
   }
 
-  /** The level that this member uses. */
+  /** The feature level that this member uses. */
   get level(): number {
     return this.#level
   }
@@ -48,12 +49,15 @@ export class FeatureLevel {
     return this.#level > this.#parts.supportedLevel
   }
 
-  /** Whether the given member supports the feature level that is in use. */
+  /** Whether the given member supports the feature level that the cluster uses. */
   isSupportedBy({ meta }: Member): boolean {
     return meta.maxFeatureLevel >= this.#level
   }
 
-  /** Checks the levels of the other members. Returns true if the level was raised. */
+  /**
+   * Raises this member's feature level if another live member already uses a higher one, or if all
+   * members support a higher one. Returns true if the level was raised.
+   */
   update(): boolean {
     const { membership, members, logger, supportedLevel, restoredLevel } = this.#parts
     const live = membership.members().filter(isLive)
@@ -76,8 +80,8 @@ export class FeatureLevel {
   }
 
   /**
-   * Logs a warning if the member does not support the level in use. Called for each live member
-   * that is new or was restarted.
+   * Logs a warning if the given member does not support the cluster's feature level. Called for
+   * each live member that is new or was restarted.
    */
   warnIfUnsupported(member: Member): void {
     if (this.isSupportedBy(member)) return

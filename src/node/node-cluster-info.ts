@@ -1,6 +1,7 @@
 /**
- * Cluster info of one member: combines the members from membership and the copies from replication
- * for the cache. It also keeps the addresses that operators have registered as seeds.
+ * Describes the cluster to the cache layer. This class combines the member list from gossip with
+ * replication's knowledge of where the copies of slots are. It also keeps the addresses that
+ * operators have registered as seeds.
  */
 
 import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats, Zones } from '../cache/index.ts'
@@ -38,7 +39,7 @@ export class NodeClusterInfo implements ClusterInfo {
     this.#parts = parts
   }
 
-  /** Addresses that operators have registered. */
+  /** The gossip addresses that operators have registered as additional seeds. */
   get manualSeeds(): readonly Address[] {
     return [...this.#registered]
   }
@@ -115,8 +116,9 @@ export class NodeClusterInfo implements ClusterInfo {
     )
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
-    // If the address is already a seed, it is removed and added again. A seed admits only the first
-    // member found at its address, and a different member may have that address now.
+    // If the address is already a seed, the seed is removed and added again. A seed remembers the
+    // first member found at its address and ignores any other, so it must be reset in case a
+    // different member has the address now.
     this.removeSeed(address)
     for (const oldest of this.#registered)
       if (this.#registered.size >= MAX_REGISTERED_SEEDS) this.#registered.delete(oldest)

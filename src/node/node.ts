@@ -71,7 +71,10 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly peerAddress: Address
   /** Clients reach each member at `NAME.DOMAIN`. Default: at the host of its gossip address. */
   readonly advertiseDomain?: string | null
-  /** Whether a member without a majority still serves writes, or refuses them. */
+  /**
+   * What a member does while it cannot reach a majority: `serve` still accepts writes, and `refuse`
+   * rejects them.
+   */
   readonly partition: 'serve' | 'refuse'
   /**
    * A bit mask of the databases that are not sharded. The setting applies to the whole process.
@@ -85,11 +88,14 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly limits: Limits
   readonly forwardTimeoutMs: number
   /**
-   * The maximum age of data that a replica may return if the client names no limit, in ms. Default:
-   * 0, so that only the primary serves reads.
+   * The default limit for the staleness of reads from a replica, in ms. It applies to requests
+   * whose client sets no limit. If omitted, it is 0, so that only the primary serves reads.
    */
   readonly maxStaleMs?: number
-  /** When a write is acknowledged if its client names no mode. Default: `AckMode.Local`. */
+  /**
+   * The default acknowledgement mode, for writes whose client names none. If omitted, it is
+   * `AckMode.Local`.
+   */
   readonly ack?: AckMode | undefined
   /**
    * Minimum age of a tombstone before it is purged. Within this time, a repeated or delayed write
@@ -109,8 +115,8 @@ export interface NodeParts {
   /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
   /**
-   * Called when Kubernetes expects this member again after a scale-down had removed it. The member
-   * must then stop gracefully and be restarted.
+   * Called if a scale-down has removed this member, and a later scale-up makes Kubernetes want its
+   * pod again. Leaving cannot be undone, so the process must then stop gracefully and be restarted.
    */
   readonly scaledUpAgain: () => void
 }
@@ -166,7 +172,8 @@ export class Node {
   #memberChangesTotal = 0
   #tickTimer: Timer | null = null
   /**
-   * Whether the next tick is planned later than `TICK_MS`, so that a change must bring it forward.
+   * Whether the next tick is scheduled more than `TICK_MS` ahead, because the cluster is idle. If
+   * so, the tick must be rescheduled when something changes.
    */
   #isAsleep = false
   #checkTimer: Timer | null = null
@@ -340,9 +347,10 @@ export class Node {
   }
 
   /**
-   * Whether this member is ready, and why. It becomes ready when its assigned copies are in sync,
-   * and stays ready until it stops, except while it has withdrawn (`path-check.ts`), or is
-   * unreachable and has no slots.
+   * Returns whether this member is ready, with a reason for operators. A member becomes ready when
+   * the copies assigned to it are in sync, and then normally stays ready until it stops. It is
+   * unready again in two cases: while it has withdrawn because its network loses large packets
+   * (`path-check.ts`), and while no other member can connect to it and it has no slots.
    */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const trouble = this.#paths.describe() || this.#reach.describe()
@@ -407,15 +415,16 @@ export class Node {
 
   /**
    * Turns off the rate limit for slot transfers, so that a stopping member hands over all its slots
-   * in time.
+   * before its deadline.
    */
   hurry(): void {
     this.#replication.hurry()
   }
 
   /**
-   * Transfers the remaining slots at full speed. Calls `done` with true when all were transferred,
-   * or with false shortly before `timeoutMs`.
+   * Transfers this member's remaining slots to other members, without a rate limit. Calls `done`
+   * with true once all slots are transferred. If that does not succeed, calls `done` with false, at
+   * the latest shortly before `timeoutMs` has passed.
    */
   transfer(timeoutMs: number, done: (all: boolean) => void): void {
     this.leave(false)
@@ -474,7 +483,7 @@ export class Node {
     }
   }
 
-  /** Calls to other members. */
+  /** The interface for sending requests to other members. */
   get calls(): CacheCalls {
     return this.#relay
   }
@@ -493,8 +502,7 @@ export class Node {
   }
 
   /**
-   * Samples of the keys that this member reads and writes as their primary or replica, for the
-   * report of hot keys.
+   * The samplers of key hits, misses and writes on this member. They are used to find the hot keys.
    */
   get samplers(): Readonly<Record<'hits' | 'misses' | 'writes', KeySampler>> {
     return { hits: this.#store.hits, misses: this.#store.misses, writes: this.#replication.writes }
@@ -543,8 +551,8 @@ export class Node {
   }
 
   /**
-   * Records why and when an entry was removed, in stamp time, so that a later miss can be
-   * explained.
+   * Records why and when an entry was removed, so that a later miss of its key can be explained.
+   * The time is that of the hybrid logical clock.
    */
   #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, isTagInvalidated, ms }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
@@ -557,9 +565,10 @@ export class Node {
   }
 
   /**
-   * Records that an invalidation has removed the entry, so that a later miss can be explained.
-   * Entries removed by a flush of their database are not recorded. They would displace all other
-   * records, and the flush's invalidation rule already explains their misses.
+   * Records that an invalidation has removed the entry, so that a later miss of its key can be
+   * explained. Entries that a database flush has removed are not recorded, because there are so
+   * many that they would displace all other records. Their misses can be explained from the time of
+   * the flush.
    */
   #noteInvalidation(entry: Entry): void {
     const { key, keyStart, keyEnd, ms } = entry
@@ -597,8 +606,9 @@ export class Node {
       featureLevel: 0,
       maxFeatureLevel: FEATURE_LEVEL,
     }
-    // The wall clock gives each start a higher generation. If the clock was set back, membership
-    // learns of the earlier process and raises the generation.
+    // The generation is the wall-clock time of the start, so each restart gets a higher generation.
+    // If the clock was set back, gossip reveals the higher generation of the earlier process, and
+    // membership then raises this one.
     const generation = Math.floor(clock.wallMs())
     return membership(
       { name, generation, address: gossipAddress, meta },
@@ -689,7 +699,10 @@ export class Node {
     }
   }
 
-  /** Passes the addresses of expected and registered members to membership. */
+  /**
+   * Gives membership its seeds: the addresses that discovery has found, and those that operators
+   * have registered.
+   */
   #seed(): void {
     const registered = this.#clusterInfo.manualSeeds.map((address) => ({ address }))
     this.#membership.setSeeds([...this.#members.seeds(), ...registered])
@@ -702,7 +715,10 @@ export class Node {
     this.#viewSoon()
   }
 
-  /** Schedules one refresh of the cluster view for all changes in this turn. */
+  /**
+   * Schedules a refresh of the cluster view. Several changes in one turn of the event loop cause
+   * only one refresh.
+   */
   #viewSoon(): void {
     this.#viewTimer ??= this.#clock.after(0, () => this.#refreshView())
   }
@@ -712,8 +728,9 @@ export class Node {
     this.#viewTimer?.cancel()
     this.#viewTimer = null
     const members = this.#members
-    // The feature level and the view depend on each other, so both are updated until they are
-    // stable.
+    // The feature level depends on which members are in the cluster view, and the view gives no
+    // slots to members that do not support that level. So both are recomputed until the level stops
+    // changing.
     do members.refreshView(this.#leaving, this.#featureLevel)
     while (this.#featureLevel.update())
     this.#replication.setView(members.view)
@@ -721,9 +738,9 @@ export class Node {
   }
 
   /**
-   * Whether this member may take over slots. It must have met another member or may start alone, no
-   * member may have rejected it, its clock must have settled, and its streams must reach most
-   * members.
+   * Whether this member may take over slots in a failover. That requires four things: it has joined
+   * the cluster or may start alone, it knows of no incompatible member while it is starting, it has
+   * chosen its initial cluster time, and its streams reach most members.
    */
   #mayStartFailover(): boolean {
     if (this.#paths.isWithdrawn) return false
@@ -748,9 +765,9 @@ export class Node {
 }
 
 /**
- * Whether only the version of the member's routing table has changed. That happens with every batch
- * of transferred slots. Such a change needs no new cluster view, which is costly because it makes
- * replication examine all slots.
+ * Whether the two records of a member differ only in the version of its routing table. That version
+ * changes with every batch of transferred slots. The cluster view is not recomputed for such a
+ * change, because each new view makes replication examine all slots.
  */
 function isOnlyNewTable(member: Member, previous: Member | undefined): boolean {
   const rest = ({ state, generation, address, meta }: Member) => ({

@@ -3,9 +3,9 @@
 // Store
 
 /**
- * Default lifetime of a tombstone. A repeated or delayed write must still find the tombstone, or it
- * would undo the deletion. So the lifetime exceeds the default of `forwardTimeoutMs`. Higher: more
- * memory is used after deletions.
+ * The default lifetime of a tombstone. A retried or delayed write must still find the tombstone, or
+ * it would bring the deleted key back. So the lifetime exceeds the default timeout of forwarded
+ * requests (`forwardTimeoutMs`). Higher: more memory is used after deletions.
  */
 export const TOMBSTONE_MS = 10_000
 
@@ -19,18 +19,20 @@ export const TRANSFER_CHECK_MS = 20
 // Other members
 
 /**
- * A starting member waits this long before it believes the Kubernetes API that the other members do
- * not run, because the API reports a started container one or two seconds late.
+ * If the Kubernetes API reports that no other member is running, a starting member still waits this
+ * long before it serves alone. The reason is that the API reports a started container one or two
+ * seconds late.
  */
 export const NOT_RUNNING_MS = 5_000
 /**
- * If gossip still does not know a process this long after it was first named, for example in a
- * term, the process is assumed to have ended.
+ * A member can hear of another process that gossip does not know, for example as the primary of a
+ * slot. If gossip still does not know the process after this time, the process is assumed to have
+ * ended.
  */
 export const UNKNOWN_PROCESS_MS = 10_000
 /**
- * Limit for the processes that are tracked because gossip does not know them yet (see
- * `UNKNOWN_PROCESS_MS`).
+ * A member can hear of another process before gossip knows it, and then tracks how long it stays
+ * unknown. At most this many such processes are tracked.
  */
 export const MAX_UNKNOWN_PROCESSES = 1000
 /**
@@ -44,9 +46,10 @@ export const MAX_REGISTERED_SEEDS = 64
  */
 export const STREAM_FAILURE_MS = 10_000
 /**
- * A starting member that has never had working streams keeps waiting for an unreachable peer for
- * this long after gossip has declared that peer dead. If the peer is alive but advertises a wrong
- * address, it reappears within this time, because seeds are contacted at least every 10 s.
+ * A starting member that has never had a working stream does not start serving as soon as gossip
+ * declares an unreachable peer dead. It waits this much longer, because the peer may be alive and
+ * merely advertise a wrong address. Such a peer reappears in gossip within this time, since seeds
+ * are contacted at least every 10 s.
  */
 export const UNREACHED_DEAD_MS = 20_000
 /**
@@ -64,8 +67,9 @@ export const PATH_CHECK_MS = 5_000
  */
 export const CONFIRM_DEATH_MS = 500
 /**
- * Members attempt a change of a pod's label one after the other, in the order of their names. Each
- * member has this much time before the next one tries.
+ * Members try to change a pod's label one after the other, in the order of their names, so that one
+ * request to Kubernetes is usually enough. Each member has this much time before the next one
+ * tries.
  */
 export const LABEL_TIMEOUT_MS = 1_000
 /** Delay before a request to change a label is repeated. */
@@ -74,7 +78,7 @@ export const LABEL_RETRY_MS = 2_000
 // Clock
 
 /**
- * Interval in which the clocks are compared after this member's clock has settled. Before that,
- * every tick compares them.
+ * Interval in which this member compares its clock with the other members' clocks. Until it has
+ * chosen its initial cluster time, it compares them at every tick instead.
  */
 export const CLOCK_CHECK_MS = 1_000

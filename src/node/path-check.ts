@@ -1,9 +1,10 @@
 /**
  * Path check: finds members that answer probes but get no data through, as with a wrong MTU.
  *
- * It runs only while streams to a live member fail. A member is **stalled** if a large echo is lost
- * and a small one returns, in two rounds in a row. After the first such round, all members are
- * checked. A member that exchanges large echoes with a majority, itself included, announces this in
+ * The check runs only while streams to a live member fail. In each round, it sends that member a
+ * large and a small echo message, which the member sends back. The member is **stalled** if only
+ * the small echo returns, in two rounds in a row. After the first such round, the echoes go to all
+ * members. A member that exchanges large echoes with a majority, itself included, announces this in
  * its gossip metadata.
  *
  * If a majority of the members has announced this, a member that cannot exchange large echoes with
@@ -26,7 +27,8 @@ export interface PathCheckParts {
   /** The number of members that may be running, including this one. */
   readonly size: () => number
   /**
-   * Called when this member rejoins after it had withdrawn. Its slots may have other owners by now.
+   * Called when this member rejoins the cluster, after it had withdrawn because its large packets
+   * were lost. Other members may have taken over its slots in the meantime.
    */
   readonly returned: () => void
 }
@@ -50,7 +52,10 @@ export class PathCheck {
    * rounds of checks.
    */
   #stalled: readonly string[] = []
-  /** When the next round of echoes may begin, in monotonic ms. Infinite during a round. */
+  /**
+   * When the next check for lost large packets may begin, in monotonic ms. Infinite while a check
+   * is running.
+   */
   #nextRoundMs = 0
 
   constructor(parts: PathCheckParts) {
@@ -61,17 +66,14 @@ export class PathCheck {
     return this.#parts.membership.self().meta.withdrawn
   }
 
-  /**
-   * The sorted names of the members that answer small messages, but with which large packets are
-   * lost.
-   */
+  /** The sorted names of the members to which small messages get through, but large ones do not. */
   get stalled(): readonly string[] {
     return this.#stalled
   }
 
   /**
-   * A message for operators that names the members with which large packets are lost. Empty if
-   * there are none.
+   * Returns a message for operators that names the members to which large packets do not get
+   * through. The message is empty if there are no such members.
    */
   describe(): string {
     const { stalled } = this
@@ -81,8 +83,9 @@ export class PathCheck {
   }
 
   /**
-   * Starts a round of echoes if one is due, and withdraws this member if necessary. Must be called
-   * at every tick.
+   * Checks, if a check is due, whether large packets get through to the other members. If this
+   * member turns out to be the one with the broken network, it withdraws from the cluster. Must be
+   * called at every tick.
    */
   check(): void {
     const { clock, reach } = this.#parts
@@ -153,9 +156,9 @@ export class PathCheck {
   }
 
   /**
-   * Returns the members to check: those that are alive, and those that have withdrawn but still
-   * return small echoes. A withdrawn member counts as dead, but is checked so that reports to
-   * operators keep naming it.
+   * Returns the members whose network path is checked. These are the members that are alive, and
+   * those that have withdrawn from the cluster but still answer small messages. A withdrawn member
+   * counts as dead in gossip, but it is checked so that the warnings for operators keep naming it.
    */
   #running(): Member[] {
     const hasWithdrawn = ({ name, meta }: Member): boolean => meta.withdrawn && this.#suspected.includes(name)

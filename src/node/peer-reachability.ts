@@ -7,10 +7,11 @@
  * member behind such a firewall would serve a cache of its own. Exactly half changes nothing: two
  * running members that lose their streams both continue, and two starting ones both wait.
  *
- * A member that advertises a wrong address is found through its seed, declared dead, and found
- * again, in a cycle. While it counts as dead, both sides would believe that they are alone. So a
- * member that has never had working streams remembers the failed streams to a peer even after that
- * peer's death, and does not start serving while it remembers any.
+ * A member that advertises a wrong address goes through a cycle: it is found at its seed address,
+ * declared dead because probes of the advertised address fail, and found again. While it counts as
+ * dead, both sides would believe that they are alone. So a member that has never had working
+ * streams remembers the failed streams to a peer even after that peer's death, and does not start
+ * serving while it remembers any.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -62,7 +63,10 @@ export class PeerReachability {
     return this.#live === 0 || this.#most
   }
 
-  /** Whether another member runs, but this one has never had working streams with any member. */
+  /**
+   * Whether another member is known to be running, but this member has never had working streams
+   * with any member.
+   */
   get isApart(): boolean {
     return !this.#hasReached && this.#failures.size > 0
   }
@@ -120,17 +124,17 @@ export class PeerReachability {
   }
 
   /**
-   * Updates `reachesMost`. `margin` is positive if streams reach more than half of the live
-   * members, and 0 for exactly half.
+   * Updates whether this member counts as reaching most live members. `margin` is positive if its
+   * streams reach more than half of them, 0 for exactly half, and negative for fewer.
    */
   #update(margin: number, nowMs: number): void {
     if (margin > 0) this.#most = true
     if (margin >= 0) this.#fewSinceMs = null
     else {
       this.#fewSinceMs ??= nowMs
-      // Before this member concludes that it no longer reaches most members, its broken streams get
-      // `STREAM_FAILURE_MS` to recover. A member that has never had working streams concludes this
-      // at once.
+      // This member reaches fewer than half of the live members. It waits `STREAM_FAILURE_MS`
+      // before it acts on that, because the broken streams may recover. It does not wait if it has
+      // never had working streams.
       if (!this.#hasReached || nowMs - this.#fewSinceMs >= STREAM_FAILURE_MS) this.#most = false
     }
   }

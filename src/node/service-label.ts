@@ -3,8 +3,9 @@
  * notices that its node is lost. The Services select a label that every pod has when it is created.
  *
  * - A member removes the label of a pod if more than half of the expected members, itself included,
- *   have just confirmed that they do not see the member in that pod alive. It does so once for each
- *   death, so a member that was only cut off keeps the label that it has set again.
+ *   have just confirmed that they do not see the member in that pod alive. The label is removed
+ *   only once for each death. So if the member was merely cut off and restores its own label, the
+ *   label stays.
  * - A member sets the label of its own pod, and of each pod whose member it sees alive, whenever
  *   the API reports that the label is missing. So a removal that arrives late does no lasting harm.
  *
@@ -30,8 +31,8 @@ export interface ServiceLabelParts {
   readonly membership: Pick<Swim, 'self' | 'member' | 'members'>
   readonly calls: Pick<Relay, 'call' | 'handle'>
   /**
-   * The API for changing labels. `undefined` if this member changes none, and only confirms deaths
-   * for the others.
+   * The Kubernetes API for changing pod labels. If it is `undefined`, this member changes no
+   * labels, but still tells other members whether it considers a member dead.
    */
   readonly labels: PodLabels | undefined
   /** The number of members that may be running, including this one. */
@@ -46,14 +47,15 @@ interface Task {
   readonly label: PodLabel
   readonly isSet: boolean
   /**
-   * If the task takes a dead member's pod out of the client Services: that member. `null` for any
-   * other change of a label.
+   * The dead member whose pod this task takes out of the client Services. `null` if the task
+   * changes a label for any other reason.
    */
   readonly death: Member | null
   readonly sinceMs: number
   /**
-   * The earliest time for the next attempt to change the label, in monotonic ms. Infinite while an
-   * attempt is running, and once the label of a dead member's pod has been removed.
+   * The earliest time for the next attempt to change the label, in monotonic ms. It is infinite
+   * while an attempt is running. It also becomes infinite when the label of a dead member's pod has
+   * been removed, so that the removal is not repeated.
    */
   notBeforeMs: number
   hasFailed: boolean
@@ -71,7 +73,10 @@ const PROCESS = struct({ name: text, generation: u48 })
 export class ServiceLabel {
   readonly #parts: ServiceLabelParts
   #pods: readonly Pod[] = []
-  /** The pending changes of the labels `service` and `primary`, each by the name of the pod. */
+  /**
+   * The pending label changes, by pod name. The first map is for the label `service`, and the
+   * second for the label `primary`.
+   */
   readonly #tasks = new Map<string, Task>()
   readonly #primaryTasks = new Map<string, Task>()
 
@@ -172,9 +177,9 @@ export class ServiceLabel {
   }
 
   /**
-   * Asks the other members whether they also consider the member `death` not alive, and calls
-   * `done` with true if a majority does. The local view is not enough, because an isolated member
-   * declares all others dead.
+   * Asks the other members whether they also miss the dead member `death`, and calls `done` with
+   * true if a majority does. This member's own view is not enough, because if this member is
+   * isolated, all others look dead to it.
    */
   #confirm(death: Member, done: (isConfirmed: boolean) => void): void {
     const others = this.#alive()
@@ -193,8 +198,9 @@ export class ServiceLabel {
     const { clock, labels, logger } = this.#parts
     const { pod, label, isSet, death } = task
     labels?.set(pod, label, isSet, (failure) => {
-      // The change is attempted again until the watch on the pods shows the new label. The
-      // exception is the successful removal of a dead member's label, which is done only once.
+      // The label change is repeated after a delay, until Kubernetes reports the pod with the
+      // changed label. The exception is the removal of a dead member's label, which is not repeated
+      // once it has succeeded.
       if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
       if (failure === null) logger.info({ pod: pod.name }, CHANGED[label][isSet ? 1 : 0])
       else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')

@@ -1,10 +1,11 @@
 /**
- * Voter list: the members whose majority must confirm a primary with `partition=refuse`, as far as
- * discovery and gossip tell this member. `replication/ownership/electorate.ts` counts the votes.
+ * Voter list: determines from discovery and gossip which members are voters. With
+ * `partition=refuse`, a primary may write only while a majority of the voters confirms its slots.
+ * `replication/ownership/electorate.ts` counts the votes.
  *
- * A voter is a member that is expected, whether it was met or not, or that may still be running.
- * The list errs towards more voters and towards `mayRun`: in doubt, a member is listed and assumed
- * to be running. Either mistake can only make this member refuse writes, which is safe.
+ * A voter is any member that discovery expects, even if this member has never met it, and any
+ * member that may still be running. In doubt, a member is listed as a voter and assumed to be
+ * running. Either mistake can only make this member refuse writes, which is safe.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
@@ -28,7 +29,10 @@ export class VoterList {
    * monotonic ms. The key is its UID, or else its name or address.
    */
   #runsSinceMs = new Map<string | null, number>()
-  /** The names that this member has seen alive, until they are known to have ended. */
+  /**
+   * The names of the members that this member has seen alive. A name is removed when its process is
+   * known to have ended.
+   */
   readonly #met = new Set<string>()
   /** When this member last learned that another process has ended, in monotonic ms. */
   #endedMs = Number.NEGATIVE_INFINITY
@@ -43,8 +47,9 @@ export class VoterList {
 
   discovered(snapshot: DiscoverySnapshot, nowMs: number): void {
     const { candidates, isLoaded } = this.#snapshot
-    // A member has ended if its pod was in the previous list and is missing now. A pod that was
-    // never listed may be newer than the list.
+    // A member counts as ended only if its pod was in the previous list from Kubernetes and is
+    // missing from the new one. Being absent from the new list is not enough, because the pod may
+    // have been created after the list was made.
     if (this.#parts.usesKubernetes && snapshot.isLoaded) {
       const uids = new Set(snapshot.candidates.map(({ uid }) => uid))
       for (const { name, uid } of candidates)
@@ -79,8 +84,8 @@ export class VoterList {
         const pod = pods.get(name)
         const isEnding = pod?.stopping === true && pod.uid === member.meta.uid
         // The member has left, but a new process with its name may have started. In a cluster of
-        // two, that process is ignored: it cannot write without the local member's vote, because
-        // one of two is not a majority.
+        // two, that possibility is ignored, because the new process could not write anyway: it
+        // would need the local member's vote for a majority.
         mayRun.set(name, !isEnding && names.size > 2 && this.#mayHaveStarted(pod, nowMs))
       }
     }
@@ -93,10 +98,12 @@ export class VoterList {
   }
 
   /**
-   * Whether a process that this member has not met may already own slots. A new process waits
-   * `startWaitMs` for unreachable members before it takes slots. Only half of that time is relied
-   * on here, in case its start was reported late. The process may also have skipped the wait by
-   * joining a member that has ended since.
+   * Whether the pod may run a process that has already taken slots, although this member has never
+   * met that process. A new process that reaches nobody waits `startWaitMs` before it takes slots.
+   * So the answer is true once the pod has run for half of that time, which leaves a margin in case
+   * its start was reported late. The answer is also true if another member has ended since about
+   * the time of the pod's start, because the process may have joined that member and so skipped the
+   * wait.
    */
   #mayHaveStarted(pod: Candidate | undefined, nowMs: number): boolean {
     if (pod === undefined) return !this.#parts.usesKubernetes
