@@ -1,13 +1,13 @@
 /**
- * The interface of the Kubernetes API for discovery: one page of a list, a watch, and a patch. The
- * permission to `list` and `watch` pods and StatefulSets of one namespace is sufficient. Only the
- * Service label needs to `patch` pods.
+ * The three calls to the Kubernetes API that discovery needs: listing a page of objects, watching
+ * for changes, and patching an object. The permission to `list` and `watch` pods and StatefulSets
+ * of one namespace is sufficient. Only the Service label needs to `patch` pods.
  *
  * kubernetes.ts implements it. Timeouts are up to the callers. Callbacks come in a later turn of
  * the event loop, and never after `abort`.
  */
 
-/** One collection of the API with a selector. */
+/** A collection of Kubernetes objects, such as the pods of a namespace, filtered by selectors. */
 export interface ApiCollection {
   /** The path on the server, for example `/api/v1/namespaces/default/pods`. */
   readonly path: string
@@ -25,7 +25,10 @@ export interface ApiFailure {
 export interface ApiPage {
   /** The objects of the page, not yet validated. */
   readonly items: readonly unknown[]
-  /** The version from which a watch continues the list. Equal on every page of a list. */
+  /**
+   * The resource version of the list. A watch that starts from this version reports all changes
+   * since the list was made. All pages of one list have the same version.
+   */
   readonly resourceVersion: string
   /** The token for the next page. Empty on the last one. */
   readonly continueToken: string

@@ -1,5 +1,6 @@
 /**
- * Discovery: the addresses of possible members, and which members are expected.
+ * Discovery finds the addresses of possible members, and the names of the members that the cluster
+ * should have (the expected members).
  *
  * Discovery only provides information: if its source is empty or unavailable, no member is removed
  * from the cluster. The sources are a static list (static.ts), a DNS name (dns.ts) and the
@@ -11,8 +12,8 @@ import type { ApiFailure } from './api-source.ts'
 /** A possible member. */
 export interface Candidate {
   /**
-   * The name of the member. `null` if the source knows only addresses and the candidate is not this
-   * member.
+   * The candidate's member name, or `null` if it is unknown. DNS discovery finds only addresses, so
+   * it knows no name except that of the local member.
    */
   readonly name: string | null
   /** The address for gossip, or `null` if there is none yet. */
@@ -26,8 +27,9 @@ export interface Candidate {
   /** Set if the pod lacks the label that the client Services select. */
   readonly lacksLabel?: true
   /**
-   * `lacksPrimaryLabel` is set if the pod lacks the label that the primary's Service selects.
-   * `isUnready` is set if the pod is not ready. Neither is set unless that label is configured.
+   * Two flags for the Kubernetes Service that routes to the primary: whether the pod lacks the
+   * label that this Service selects, and whether the pod is not ready. Both flags are absent if no
+   * such label is configured.
    */
   readonly lacksPrimaryLabel?: true
   readonly isUnready?: true
@@ -38,8 +40,8 @@ export interface Candidate {
 export interface DiscoverySnapshot {
   readonly candidates: readonly Candidate[]
   /**
-   * The names of expected members, including this one: the ordinals below `spec.replicas`, or the
-   * static list.
+   * The names of the members that the cluster should have, including the local member. They come
+   * from the StatefulSet's `spec.replicas`, or from the static list of seeds.
    */
   readonly wanted: readonly string[]
   /**
@@ -51,7 +53,8 @@ export interface DiscoverySnapshot {
 
 export interface DiscoveryEvents {
   /**
-   * Called with the whole state after each change. Candidates stay while the source is unavailable.
+   * Called with the complete discovery state after each change. While the source, such as the
+   * Kubernetes API, is unavailable, the last known candidates are kept.
    */
   changed(snapshot: DiscoverySnapshot): void
   /** Called when the pod with this UID was deleted. */
@@ -59,16 +62,17 @@ export interface DiscoveryEvents {
 }
 
 /**
- * The labels that route clients to a pod. All client Services select `service`, and the Service of
- * the primary also selects `primary`.
+ * The two pod labels by which Kubernetes Services choose pods. Every Service for clients requires
+ * the label `service`. The Service that routes only to the primary also requires the label
+ * `primary`.
  */
 export type PodLabel = 'service' | 'primary'
 
 export interface PodLabels {
   readonly hasPrimary: boolean
   /**
-   * Sets or removes the label of the pod with this name and UID. Calls `done` once, with `null` on
-   * success, unless the source is closed before.
+   * Sets or removes a label of the pod with this name and UID. Calls `done` once, with the failure
+   * or with `null` on success. If discovery is closed first, `done` is not called.
    */
   set(
     pod: { readonly name: string; readonly uid: string },

@@ -4,13 +4,13 @@
  *
  * A plain name is resolved to addresses with the known port. A name that starts with an underscore
  * is resolved to SRV records (RFC 2782) and their targets. Addresses do not identify members, so
- * candidates have no names, except for this member. It is unknown which members are expected or
- * deleted.
+ * candidates have no names, except for this member. DNS does not tell which members the cluster
+ * should have, or which were deleted.
  *
- * Empty responses and errors have no effect. If all responses of the last seconds contain only this
- * member, it counts as alone and may take all slots. The delay is needed because the addresses of
- * pods that start together appear one after the other. Lookups are frequent until another member is
- * known.
+ * Empty responses and errors have no effect. If all responses for a few seconds contain only this
+ * member's address, this member concludes that it is alone and may take all slots. It waits these
+ * seconds because the addresses of pods that start together appear one after the other. Lookups are
+ * frequent until another member is known.
  */
 import { type LookupAddress, lookup, resolveSrv } from 'node:dns'
 import { isIPv6 } from 'node:net'
@@ -142,8 +142,8 @@ export class DnsDiscovery implements Discovery {
   }
 
   /**
-   * Reports the result of a lookup and plans the next one. The `name` of each item is an IP
-   * address.
+   * Reports the addresses that a DNS lookup has found, and schedules the next lookup. The `name` of
+   * each item is an IP address.
    */
   #found(found: readonly Service[]): void {
     if (this.#closed) return

@@ -53,7 +53,10 @@ export interface KubernetesDiscoveryOptions {
   readonly gossipPort: number
   /** The label that the client Services select. Default: no label is read or changed. */
   readonly serviceLabel?: string | undefined
-  /** The label that the Service of the primary selects. Needs `serviceLabel`. */
+  /**
+   * The pod label that selects the primary for its own Kubernetes Service. This option has an
+   * effect only if `serviceLabel` is set too.
+   */
   readonly primaryLabel?: string | undefined
 }
 
@@ -140,8 +143,8 @@ export class KubernetesDiscovery implements Discovery {
   }
 
   /**
-   * Reports a change to the listener. Deleted pods come first, so that the listener knows about
-   * them before it gets a new pod with the same name.
+   * Reports a change of the pods to the listener. Deleted pods are reported first, so that the
+   * listener learns of a deletion before it sees a new pod with the same name.
    */
   #tell(change: StateChange): void {
     for (const { name, uid } of change.gone) this.#call((events) => events.gone(name, uid))

@@ -42,7 +42,10 @@ const WATCH_GRACE_MS = 15_000
 const RELIST_MS = 300_000
 const MIN_BACKOFF_MS = 200
 const MAX_BACKOFF_MS = 10_000
-/** A watch that has lasted this long counts as successful, and resets the backoff. */
+/**
+ * A watch that has stayed open this long counts as successful, and resets the backoff between
+ * retries.
+ */
 const GOOD_WATCH_MS = MAX_BACKOFF_MS
 /** The HTTP status for a resource version that the API no longer has. */
 const GONE = 410
@@ -65,7 +68,10 @@ export interface ListWatchOptions {
   readonly logger: Logger
   readonly source: ApiSource
   readonly collection: ApiCollection
-  /** The listener. If it throws, the exception is logged, and the event counts as delivered. */
+  /**
+   * The callbacks that receive the lists and events. If a callback throws, the exception is logged,
+   * and the event is not delivered again.
+   */
   readonly events: ListWatchEvents
 }
 
@@ -124,7 +130,8 @@ export class ListWatch {
       if ('status' in result) this.#retry(result)
       else if (result.continueToken === '') this.#complete(items.concat(result.items), result)
       else if (pages + 1 === MAX_PAGES) this.#retry({ status: 0, message: `the list goes on after ${MAX_PAGES} pages` })
-      // A failed page ends the whole list. The next attempt starts at the first page.
+      // If the request for the next page fails, the whole listing is abandoned, and the retry
+      // starts at the first page.
       else this.#list(result.continueToken, items.concat(result.items), pages + 1)
     })
   }
@@ -137,7 +144,10 @@ export class ListWatch {
     this.#next()
   }
 
-  /** Aborts the current call or wait, and starts the periodic complete list. */
+  /**
+   * Lists the whole collection again, which is done periodically. Any running API request or
+   * backoff timer is cancelled first.
+   */
   #relist(): void {
     this.#drop()
     this.#resourceVersion = null
@@ -183,7 +193,7 @@ export class ListWatch {
       this.#tell(() => this.#events.event(event))
   }
 
-  /** Ends the watch and requests a list after a wait. */
+  /** Ends the watch after a failure, and lists the whole collection again after a backoff. */
   #restart(failure: ApiFailure): void {
     this.#drop()
     this.#resourceVersion = null
@@ -191,8 +201,8 @@ export class ListWatch {
   }
 
   /**
-   * Continues after an exponential backoff with jitter. `failure` is `null` if the watch ended
-   * normally.
+   * Schedules the next list or watch request, with exponential backoff and jitter. `failure` is
+   * `null` if the last watch ended normally.
    */
   #retry(failure: ApiFailure | null): void {
     const waitMs =

@@ -26,8 +26,8 @@ interface Container {
 }
 
 /**
- * The server's memory limit in bytes from an unvalidated `spec.containers`, or `null` without a
- * valid limit.
+ * Returns the memory limit of Jackdaw's container in bytes, given the pod's `spec.containers`.
+ * Returns `null` if the limit is missing or invalid.
  */
 export function memoryLimitOf(containers: unknown): number | null {
   if (!Array.isArray(containers)) return null

@@ -1,6 +1,6 @@
 /**
- * StatefulSet state: what the Kubernetes API has reported about one StatefulSet, as candidates,
- * expected names and deleted pods.
+ * Keeps what the Kubernetes API has reported about one StatefulSet: its pods, the names of the pods
+ * that it should have, and which pods were deleted.
  *
  * The class gets complete lists and single events, and returns what has changed. The last state
  * stays valid while the API is unavailable.
@@ -9,8 +9,9 @@
  *
  * - The API reports that the pod with this UID was deleted.
  * - The API reports another UID with the same name.
- * - A complete list lacks the UID. Such a list must contain the pod of this process, or it comes
- *   from a server that has lost its state, or has the wrong selector.
+ * - A complete list lacks the UID. The list counts as proof only if it contains the pod of this
+ *   process. A list without that pod means that the API server has lost its state, or that the
+ *   selector is wrong.
  *
  * The same deletion may be reported twice.
  *
@@ -57,8 +58,8 @@ export interface StateChange {
 
 export interface ListChange extends StateChange {
   /**
-   * Whether the list contained this pod and every item had a UID. Only such a list proves that a
-   * missing pod was deleted.
+   * Whether the list of pods can be trusted: it contained the pod of this process, and every item
+   * had a UID. Only a trusted list proves that a pod that is missing from it was deleted.
    */
   readonly isValid: boolean
 }
@@ -112,7 +113,10 @@ export class StatefulSetPods {
   /** The names of the pods that the StatefulSet should have. `null` until it was received. */
   #wanted: readonly string[] | null = null
 
-  /** Throws a `RangeError` if the UID of this pod is empty, because no list would be valid. */
+  /**
+   * Throws a `RangeError` if the UID of this pod is empty, because a list of pods is trusted only
+   * if it contains that UID.
+   */
   constructor(options: StatefulSetPodsOptions) {
     if (options.selfUid === '') throw new RangeError('the UID of the own pod must be known')
     this.#statefulSet = options.statefulSet
@@ -123,8 +127,8 @@ export class StatefulSetPods {
   }
 
   /**
-   * Returns the current state. It counts as loaded only when both the pods and the StatefulSet have
-   * been received, because the StatefulSet tells which members are expected.
+   * Returns the known pods and the names of the pods that the StatefulSet should have. The result
+   * counts as loaded only when the API has delivered both the list of pods and the StatefulSet.
    */
   snapshot(): DiscoverySnapshot {
     if (!this.#podsListed || this.#wanted === null) return { candidates: [], wanted: [], isLoaded: false }
@@ -153,8 +157,9 @@ export class StatefulSetPods {
     for (const item of items) {
       const pod = this.#read(item)
       if (pod === null) continue
-      // If a pod with this name but another UID is known, the known pod is kept. That happens only
-      // if the list is invalid, because for a valid list the loop above has removed the old pod.
+      // If a pod with this name but another UID is already known, the known pod is kept. This case
+      // arises only if the list is not trusted, because for a trusted list the loop above has
+      // removed the old pod.
       const known = this.#pods.get(pod.name)
       if (known !== undefined && (known.uid !== pod.uid || isSame(known, pod))) continue
       this.#pods.set(pod.name, pod)

@@ -1,8 +1,9 @@
 /**
  * Static discovery: a configured list of names and addresses.
  *
- * It reports the list once. All names on the list are expected, and so is this member. With an
- * empty list, the member knows that it is alone and takes all slots at once.
+ * The list is reported once. The cluster is expected to consist of the members on the list, plus
+ * the local member. With an empty list, the member knows that it is alone and takes all slots at
+ * once.
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -18,7 +19,10 @@ export interface Seed {
 export interface StaticDiscoveryOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** This member's name. It is expected even if it is not on the list. */
+  /**
+   * The local member's name. It counts as one of the cluster's members even if `seeds` does not
+   * list it.
+   */
   readonly self: string
   /**
    * The configured members. The list may be empty. It may also contain this member, so that all
