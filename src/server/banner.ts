@@ -1,6 +1,6 @@
 /**
- * The banner that a member prints at its start for a person at a terminal: the member's URLs, and
- * example requests.
+ * Builds the banner that a member prints when it is started in a terminal. The banner shows the
+ * member's URLs and example requests.
  */
 import type { Options } from '../config/index.ts'
 import { formatAddress } from '../lib/address.ts'

@@ -18,8 +18,9 @@ import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
 
 /**
- * How often binding is attempted if the port is 0. The system then chooses a port that is free for
- * UDP, but the same port may be in use for TCP.
+ * The maximum number of attempts to bind the gossip port if port 0 is configured. The operating
+ * system then picks a port that is free for UDP, but gossip needs the same port for TCP, where it
+ * may be in use.
  */
 const MAX_ATTEMPTS = 20
 
@@ -28,7 +29,7 @@ export interface GossipOptions {
   readonly host: string
   /** The port number for both UDP and TCP. 0 takes a free port. */
   readonly port: number
-  /** Members of other clusters are ignored. */
+  /** The id of this cluster. Gossip from members of other clusters is ignored. */
   readonly clusterId: string
   /**
    * A bit mask of the databases that are not sharded. Members with a different mask are ignored,

@@ -2,9 +2,9 @@
  * Member keys: the secret that all members share. It signs gossip and authenticates both ends of
  * the streams between members.
  *
- * A file with the keys may be created while the members run, as an optional Secret of Kubernetes.
- * The kubelets write it at different times, so members use its keys at once, but accept members
- * without keys for five more minutes.
+ * The file with the keys may appear while the members are already running, because it can be an
+ * optional Kubernetes Secret. Each pod gets the file at a different time. So a member starts to use
+ * the keys at once, but accepts members without keys for five more minutes.
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'

@@ -11,8 +11,9 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import { ClientTls } from '../protocols/connections/client-tls.ts'
 
 /**
- * Each port accepts this many TLS connections beyond `maxClients`. Their handshakes are completed,
- * so that the protocol server can tell these clients why they are refused.
+ * Each TLS port accepts this many connections in addition to `maxClients`. The extra connections
+ * complete the TLS handshake only so that the server can send them an error that says why they are
+ * refused.
  */
 const REFUSED_CONNECTIONS = 32
 /** The ALPN protocol names by port. RESP and the text protocol have none. */

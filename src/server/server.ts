@@ -65,15 +65,16 @@ export interface ServerPorts extends ProtocolPorts {
 }
 
 /**
- * Time limits of the last three steps of a stop: finishing the requests after the listeners have
- * closed, sending the leave message, and closing everything else.
+ * The time limits for the last three steps of a shutdown: finishing the remaining requests after
+ * the listeners have closed, telling the other members that this member has left, and closing
+ * everything else.
  */
 const LAST_REQUESTS_MS = 10_000
 const LEAVE_MS = 500
 const CLOSING_MS = 1000
 /**
- * This long before `stopTimeoutMs` expires, the rate limit for slot transfers is turned off. At
- * full speed, this time is enough to transfer all slots.
+ * A stopping member turns off the rate limit for slot transfers this long before `stopTimeoutMs`
+ * expires. Without the rate limit, this time is enough to transfer all slots.
  */
 const HURRY_MS = 10_000
 
@@ -115,8 +116,8 @@ export class Server {
   }
 
   /**
-   * Opens all ports and begins to join. Rejects if a port is taken or the Kubernetes API is not
-   * configured.
+   * Opens all ports, and begins to join the cluster. Rejects if a port is already in use, or if
+   * Kubernetes discovery is selected but its API is not configured.
    */
   static async start(options: Options, parts: ServerParts): Promise<Server> {
     const { clock, container, random, logger, version } = parts
@@ -268,8 +269,9 @@ export class Server {
   }
 
   /**
-   * Drains connections, transfers the slots and leaves. Resolves with true if all slots were
-   * transferred. Takes at most `stopTimeoutMs`; longer requests are aborted.
+   * Stops the member gracefully: drains the client connections, transfers the slots to other
+   * members, and leaves the cluster. Resolves with true if all slots were transferred. The stop
+   * takes at most `stopTimeoutMs`, and requests that are still running then are aborted.
    */
   async stop(): Promise<boolean> {
     const { drainMs, stopTimeoutMs } = this.#options
@@ -282,8 +284,9 @@ export class Server {
     this.#protocolServers.drain()
     this.#node.leave(false)
     this.#clock.after(Math.max(0, stopTimeoutMs - HURRY_MS), () => this.#node.hurry())
-    // The check that all slots are transferred begins only after the draining period, because
-    // during that period this member may still take over the slots of a crashed member.
+    // Wait until clients have had `drainMs` to disconnect, and only then check that all slots are
+    // transferred. An earlier check would prove nothing, because this member may still take over
+    // the slots of a crashed member during that time.
     await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))
     const all = await new Promise<boolean>((resolve) => this.#node.transfer(stopTimeoutMs - drainMs, resolve))
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
@@ -403,8 +406,8 @@ function unusable(path: string, { message }: Error): Error {
 }
 
 /**
- * Starts tracing if it is configured, and returns `null` otherwise. OpenTelemetry is imported only
- * in the first case.
+ * Starts tracing if it is configured, and returns `null` otherwise. The OpenTelemetry packages are
+ * loaded only if tracing is configured.
  */
 async function openTracing({ name }: Options, parts: ServerParts): Promise<Tracing | null> {
   if (!parts.otlpProtocol) return null

@@ -3,8 +3,9 @@
  * closed terminal or log rotation sends them, and their default is to end the process. Redis
  * ignores SIGHUP too.
  *
- * `main.ts` imports this file first. The kernel drops signals without a handler for process 1. A
- * pod that is deleted while the other modules are loaded would otherwise run until it is killed.
+ * `main.ts` imports this file first. In a container, the server is process 1, for which the kernel
+ * drops every signal that has no handler. Without the early import, a pod that is deleted while the
+ * other modules are still loading would run until it is killed.
  */
 
 /**
@@ -16,7 +17,10 @@ let listener = (): void => process.exit(0)
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT']) process.on(signal, () => listener())
 for (const signal of ['SIGHUP', 'SIGUSR2']) process.on(signal, () => {})
 
-/** Calls `stop` for each signal that stops the member, also for a second one. */
+/**
+ * Registers `stop` as the handler for SIGTERM, SIGINT and SIGQUIT. It is called for every such
+ * signal, not only for the first.
+ */
 export function whenAskedToStop(stop: () => void): void {
   listener = stop
 }

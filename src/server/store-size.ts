@@ -2,9 +2,9 @@
  * Store size: keeps the limit of the store in step with the memory limit of the container, which
  * can change while the process runs.
  *
- * The lower of two limits counts: that of the control group, and that in the spec of the pod. The
- * kubelet does not lower the limit of the control group below the memory in use, so the store must
- * shrink first.
+ * The container's limit is read from two places, and the lower value counts: the control group, and
+ * the spec of the pod. The spec is needed because the kubelet does not lower the control group's
+ * limit below the memory in use, so the store must shrink first.
  *
  * A higher limit applies at once. A lower one is approached in steps, and each step waits for the
  * evictions of the last one. If the limit fell at once, the member would drop whole replicas to
@@ -27,9 +27,9 @@ export interface StoreSizeParts {
 const READ_MS = 5000
 const STEP_MS = 100
 /**
- * When the store shrinks, each step lowers its memory limit by this share, but by at most
- * `MAX_STEP_BYTES`. The share is a quarter of the memory that the store keeps free for incoming
- * writes.
+ * The store shrinks in steps. Each step lowers its memory limit by this share, but by at most
+ * `MAX_STEP_BYTES`. One step uses only a quarter of the memory that the store keeps free for
+ * incoming writes.
  */
 const STEP_SHARE = 1 / 128
 const MAX_STEP_BYTES = 32 * 2 ** 20
@@ -41,7 +41,10 @@ export class StoreSize {
   targetBytes: number
   readonly #parts: StoreSizeParts
   readonly #startBytes: number
-  /** True after `CONFIG SET maxmemory`. The size then no longer follows the container. */
+  /**
+   * True after a client has set the store's size with `CONFIG SET maxmemory`. The size then no
+   * longer follows the container's memory limit.
+   */
   #isOverridden = false
   /** True once the warning was logged that the entries do not fit into `targetBytes`. */
   #hasWarned = false
@@ -113,8 +116,8 @@ export class StoreSize {
   }
 
   /**
-   * Returns by how many bytes the limit of the store can be lowered now. That is 0 while the
-   * evictions of the last step are unfinished.
+   * The store shrinks in steps. Returns by how many bytes the next step may lower the store's
+   * memory limit. Returns 0 while the evictions that the previous step has caused are unfinished.
    */
   #spareBytes(): number {
     const { logger, node } = this.#parts

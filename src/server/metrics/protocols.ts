@@ -21,8 +21,8 @@ export interface ProtocolStats {
 }
 
 /**
- * The bytes of responses that clients have not read, by protocol. They are not in `ProtocolStats`,
- * because computing them visits every connection.
+ * The number of response bytes that clients have not read yet, by protocol. These figures are kept
+ * apart from `ProtocolStats`, because computing them requires a visit to every connection.
  */
 export type OutputBytes = Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>>
 
@@ -52,9 +52,9 @@ const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blockin
   name.toLowerCase(),
 )
 /**
- * The HTTP routes, Redis commands and gRPC methods that are left out of the latency that the
- * console shows. They are not used by applications, are already timed as Redis commands, or block
- * on purpose.
+ * The HTTP routes, Redis commands and gRPC methods that do not count towards the request latency in
+ * the console. There are three kinds: routes that applications do not use, routes whose requests
+ * are already timed as Redis commands, and requests that block on purpose.
  */
 const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
