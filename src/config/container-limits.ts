@@ -2,10 +2,11 @@
  * Container limits: reads the limits for memory and CPU from the kernel's control groups.
  *
  * Control groups are nested folders, and each limit also applies to all groups below. So the lowest
- * limit between the root of the mount and the group of this process counts. /proc/self/cgroup has
- * the name of this group. In a container, it is usually the root of the mount. Some containers see
- * the name of the group on the host, which has no folder in the container. The root then has the
- * limit. A systemd service is in a deeper group.
+ * limit between the root of the mount and the group of this process counts. /proc/self/cgroup names
+ * the group of this process. In a container, that group is usually the root of the mount. Some
+ * containers are shown the name that their group has on the host. No folder with that name exists
+ * in the container, and the limit is then found at the root. A systemd service is in a deeper
+ * group.
  *
  * Version 2 has `memory.max` and `cpu.max`. Version 1 has `memory.limit_in_bytes`,
  * `cpu.cfs_quota_us` and `cpu.cfs_period_us` in separate trees. "Unlimited" is `max`, -1, or the

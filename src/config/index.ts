@@ -31,7 +31,7 @@ export interface ContainerMemory {
 export interface ProcessOptions {
   readonly options: Options
   readonly container: ContainerMemory
-  /** Warnings for the log. */
+  /** The warnings about valid but risky options, which the caller should log. */
   readonly advice: readonly string[]
   readonly otlpProtocol: OtlpProtocol | null
 }

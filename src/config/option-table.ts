@@ -108,8 +108,8 @@ type TypeFor<T> = [T] extends [number]
           : ChoiceType<T & string>
 
 /**
- * The options that are known when a default is computed: all given ones, and the defaults of
- * earlier rows.
+ * The option values that a computed default can depend on: all options that the operator has set,
+ * and the defaults of earlier rows in the option table.
  */
 export type Filled = Partial<Options>
 
@@ -120,7 +120,7 @@ export interface AnyOptionRow {
   readonly type: ValueType
   /** The default, or a function that returns it. */
   readonly fallback: OptionValue | ((filled: Filled, machine: Machine) => OptionValue)
-  /** Description of the default if it is not a constant. */
+  /** The help text's description of the default, for a default that is computed. */
   readonly fallbackText?: string
   readonly doc: string
   readonly higher?: string
@@ -170,8 +170,9 @@ const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow',
 const STORE_SHARE = 0.85
 const MARGIN_BYTES = 280 * MIB
 /**
- * The store gets at least this share of the container's memory, even if subtracting `MARGIN_BYTES`
- * would leave less in a small container.
+ * The default size of the store is at least this share of the container's memory. This minimum
+ * matters in small containers, where subtracting the fixed margin (`MARGIN_BYTES`) would leave too
+ * little.
  */
 const LEAST_STORE_SHARE = 0.25
 
@@ -190,8 +191,8 @@ function valueBytesFor(maxMemoryBytes: number): number {
 }
 
 /**
- * The bytes of a request body that are needed for each byte of a value. Base64 makes the value a
- * third longer, and the JSON around it adds a little more.
+ * The ratio of an HTTP request body's size to the size of the value that it carries. Base64 makes
+ * the value a third longer, and the JSON around it adds a little more.
  */
 const BODY_PER_VALUE_BYTE = 11 / 8
 
@@ -502,8 +503,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxValueBytes: {
     type: { kind: 'size', min: 1, max: 32 * MIB },
-    // The default is capped by the limits that the other options imply, so that it never fails the
-    // consistency checks in `refuseContradictions`.
+    // The default is capped by the size limits of the store, of a request body and of the output
+    // buffer. Otherwise the default itself could be rejected as contradicting those options.
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB, outputBufferLimitBytes = 32 * MIB }) =>
       Math.floor(
         Math.min(

@@ -28,9 +28,9 @@ import { describe, formatSize, parseValue } from './value-type.ts'
 /** Bytes that a request body needs for the JSON around a value. */
 const BODY_MARGIN_BYTES = 64
 /**
- * Bytes that the output buffer needs besides two values: for the rest of a response, and for one
- * write to the socket. Without them, one large response could close the connection of a client that
- * reads normally.
+ * The bytes that a client's output buffer must hold in addition to two values of the maximum size.
+ * They cover the rest of a response, and one write to the socket. Without this margin, one large
+ * response could close the connection of a client that reads normally.
  */
 const OUTPUT_MARGIN_BYTES = 256 * 1024
 
@@ -44,9 +44,9 @@ export const URL_OF_SERVICE = /^(?:tcp|udp|sctp):\/\//
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * `stopTimeoutMs` must exceed `drainMs` by at least this time. Slot transfers are given up 5 s
- * before the stop's deadline, which leaves time to finish the last requests and to tell the other
- * members.
+ * The option `stopTimeoutMs` must exceed the option `drainMs` by at least this time. A stopping
+ * member gives up transferring its slots 5 s before its deadline, so a smaller difference would
+ * leave it almost no time for the transfers after draining.
  */
 const LEAST_STOP_MS = 6000
 
@@ -106,7 +106,10 @@ function variableOf(name: keyof Options, env: Environment): string | undefined {
   return variable === undefined || variable === '' || URL_OF_SERVICE.test(variable) ? undefined : variable
 }
 
-/** Returns the maximum number of clients of each protocol server within the limit of open files. */
+/**
+ * Returns how many clients each protocol server can accept, so that all servers together stay
+ * within the process's limit of open files.
+ */
 export function clientsLimit({ openFilesLimit }: Machine): number {
   if (openFilesLimit === null) return Number.POSITIVE_INFINITY
   return Math.max(1, Math.floor((openFilesLimit - RESERVED_FILES) / PROTOCOL_SERVERS))
@@ -135,8 +138,8 @@ export function helpText(): string {
 }
 
 /**
- * Returns the default of an option. A default string that is computed, such as the host name, is
- * validated as if the operator had given it.
+ * Returns the default of an option. If the default is a computed string, such as the host name, it
+ * is validated as if the operator had given it.
  */
 function fallbackOf(name: keyof Options, row: AnyOptionRow, filled: Filled, machine: Machine): OptionValue {
   if (typeof row.fallback !== 'function') return row.fallback

@@ -27,9 +27,10 @@ const PORT = 9
 type Sources = (host: string) => Promise<readonly string[]>
 
 /**
- * Returns the local address, out of `addresses`, that has a route to the seeds or to `dnsName`.
- * Returns `null` if there is none. The seed with this member's own name is tried first, because its
- * address is the one that the other members connect to.
+ * Returns the local address, out of `addresses`, from which this machine has a route to the other
+ * members, or `null` if there is none. The route to `dnsName` is tested if that is set, and
+ * otherwise the routes to the seeds. The seed with this member's own name is tried first, because
+ * the other members connect to that seed's address.
  */
 export async function routedAddress(
   { name, seeds, dnsName }: Pick<Options, 'name' | 'seeds' | 'dnsName'>,

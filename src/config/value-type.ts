@@ -8,10 +8,10 @@
 import { MAX_KEYS, MAX_SECRET_BYTES, MIN_SECRET_BYTES, Password, SecretKeys } from '../lib/secret-keys.ts'
 import { ConfigError } from './config-error.ts'
 
-/** A member to contact first. */
+/** A seed: a member that a starting member contacts in order to join the cluster. */
 export interface Seed {
   readonly name: string
-  /** `host:port` of its gossip port. An IPv6 host has brackets. */
+  /** The seed's gossip address as `host:port`. An IPv6 host is in brackets. */
   readonly address: string
 }
 
@@ -84,7 +84,10 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
 const PASSWORD = /^\S{1,512}$/
 const SEED = /^([^=]+)=(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/
 
-/** Parses `text`. `source` is the flag or variable for error messages. Throws `ConfigError`. */
+/**
+ * Parses the text of an option's value, and throws a `ConfigError` if it is invalid. The error
+ * message names `source`, which is the flag or environment variable that the text came from.
+ */
 export function parseValue(type: ValueType, source: string, text: string): unknown {
   switch (type.kind) {
     case 'integer':
@@ -113,7 +116,7 @@ export function parseValue(type: ValueType, source: string, text: string): unkno
   throw new ConfigError(`${source} is ${quote(text)}, but must be ${describe(type)}`)
 }
 
-/** Describes the accepted values, for use after "must be". */
+/** Describes the values that an option accepts. Error messages put this text after "must be". */
 export function describe(type: ValueType): string {
   switch (type.kind) {
     case 'integer':

@@ -19,8 +19,8 @@ const RUNTIME_BYTES = 200 * 2 ** 20
  */
 const LEAST_CPUS = 0.5
 /**
- * If the limit of open files caps `maxClients`, a warning is logged. The warning is skipped for a
- * member that listens only on loopback and can still accept this many clients.
+ * A warning is normally logged if the limit of open files forces `maxClients` down. No warning is
+ * logged if the member listens only on loopback and can still accept at least this many clients.
  */
 const LEAST_LOCAL_CLIENTS = 1000
 
