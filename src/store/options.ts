@@ -95,8 +95,8 @@ export const MAX_EPOCH_MS = 240_000
 // Settings for the size advisor, which estimates how many misses a larger store would have.
 
 /**
- * The size advisor remembers a sample of the evicted keys. While the store evicts as much data as
- * fits into its memory, about this many keys are sampled.
+ * The size advisor remembers a sample of the evicted keys. It samples about this many keys per
+ * `maxMemoryBytes` of evicted data.
  */
 export const ADVICE_KEYS = 500
 /**

@@ -5,11 +5,11 @@
  * be reached. Queued requests are tried again when routes change, and at intervals, until
  * `forwardTimeoutMs` has passed. A member that refuses a request names the slot's term, and so
  * perhaps the new primary. After a broken connection, only idempotent requests are sent again. The
- * queue is limited in number and bytes. A request whose result needs more response memory waits for
- * that, and starts again with a new deadline.
+ * queue is limited in number and bytes. If the primary reports that a result is too large for the
+ * memory that was reserved for it, the request waits for more, and then gets a new deadline.
  *
  * Requests of other members for a slot that is being transferred to this member wait here. The old
- * primary may redirect requests before this member has read the transfer record.
+ * primary may redirect requests before this member has learned that it is the new primary.
  */
 
 import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'

@@ -172,8 +172,8 @@ export function worstOf(errors: readonly (CacheError | null)[]): CacheError | nu
 }
 
 /**
- * Whether `error` implies more strongly than the error `than` that data was changed. Always true if
- * `than` is `null`.
+ * Compares two errors by how likely it is that their request has changed data. True if that is more
+ * likely for `error`, or if there is no earlier error to compare it with.
  */
 function worse(error: CacheError, than: CacheError | null): boolean {
   return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)

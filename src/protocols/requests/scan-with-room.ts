@@ -1,8 +1,8 @@
 /**
  * Scan with room: a scan with backpressure, which reserves response memory before it reads each
  * page. The memory must be reserved in advance, because a page cannot be read a second time. Any
- * page may end with a value of the maximum size, so that much memory stays reserved until the page
- * has arrived.
+ * page may end with a value of the maximum size, so memory for one such value stays reserved until
+ * the page has arrived.
  */
 import type { Cache, Scan, ScanQuery } from '../../cache/cache.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
