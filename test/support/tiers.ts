@@ -40,11 +40,14 @@ export const ALSO_QUICK = [
 
 /** Unit tests that take several seconds, mostly to reach a limit. Others cover their parts. */
 export const NOT_QUICK = [
+  'test/cache/execute/large-collections.test.ts',
   'test/cache/execute/large-writes.test.ts',
   'test/cache/scan/cursor-scan.test.ts',
   'test/cache/scan/export.test.ts',
   'test/collections/refused.test.ts',
   'test/discovery/dns-node.test.ts',
+  'test/persistence/disk-log.test.ts',
+  'test/persistence/faults.test.ts',
   'test/placement/ring.test.ts',
   'test/protocols/connections/client-memory.test.ts',
   'test/protocols/grpc/grpc-server.test.ts',
@@ -58,6 +61,7 @@ export const NOT_QUICK = [
   'test/protocols/resp/turns.test.ts',
   'test/protocols/slow-clients.test.ts',
   'test/protocols/text/limits.test.ts',
+  'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',
   'test/store/tag-rules.test.ts',
