@@ -52,7 +52,7 @@ for (const nodes of [1, 3]) {
         const replies: string[] = []
         for (const key of ['', 'named']) {
           const run = async (line: string): Promise<string> =>
-            (await say(line.replace(KEY, key))).replace('$5 named', '$0 ')
+            (await say(line.replace(KEY, key))).replace('$5 named', '$0 ').replace("'named'", "''")
           await run(`DEL ${KEY} other`)
           await run(create)
           await run(create.replace(KEY, 'other'))
