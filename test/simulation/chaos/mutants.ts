@@ -16,6 +16,12 @@ export type Mutant = {
   readonly rewrites: readonly Rewrite[]
 } & ({ readonly seed: number } | { readonly file: string; readonly test: string })
 
+const RANK_IGNORES_ANCESTRY = {
+  file: 'placement/term.ts',
+  find: 'quorumStampMsOf(a) - quorumStampMsOf(b)',
+  replace: '0',
+}
+
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'failover-while-leaving': {
     consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
@@ -207,6 +213,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'conflicts.test.ts',
     test: 'a write that has failed at an isolated primary is forgotten',
   },
+  'shrunken-majority-loses': {
+    consequence: 'a member that was cut off brings old values back if the majority has lost a member since',
+    rewrites: [RANK_IGNORES_ANCESTRY],
+    file: 'conflicts.test.ts',
+    test: 'a majority that loses a member still wins',
+  },
   'protected-keys-evicted': {
     consequence: 'one write on the smaller side deletes a queue that may not be evicted',
     rewrites: [
@@ -242,6 +254,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'compareAges(copy.term, latest) > 0',
         replace: 'compareAges(copy.term, latest) < 0',
       },
+      RANK_IGNORES_ANCESTRY,
     ],
     seed: 112,
   },
