@@ -5,7 +5,7 @@ import { SeededRandom } from '../../../src/lib/random.ts'
 import { accessWith } from '../../support/access.ts'
 import { bulks, serversOf, startServer } from './harness.ts'
 
-const test = suite('protocols/commands/execute command batch')
+const test = suite('protocols/resp parsed batch')
 const start = serversOf(test)
 
 const KEYS = ['a', 'b', 'c', '{a}d', 'missing']

@@ -33,7 +33,7 @@ export class Speaker {
   readonly clock = new FakeClock()
   readonly local: ReturnType<typeof localCache>
   readonly #session: Call['session']
-  readonly #sessions = new Map<number, unknown>()
+  readonly #control = { room: null, ended: false }
   readonly #operation = new Operation()
   protocol: 2 | 3 = 2
   /** The view of the cluster for atomic commands. */
@@ -42,18 +42,16 @@ export class Speaker {
   constructor(options: Omit<LocalCacheOptions, 'clock'> = {}) {
     this.local = localCache({ ...options, clock: this.clock })
     this.#session = {
-      id: 1,
       user: userWith('allkeys +@all'),
       clock: this.clock,
-      server: { clock: this.clock, sessions: this.#sessions },
-      control: { room: null },
+      server: { clock: this.clock },
+      control: this.#control,
     } as unknown as Call['session']
-    this.#sessions.set(1, this.#session)
   }
 
   /** Disconnects the client. */
   hangUp(): void {
-    this.#sessions.clear()
+    this.#control.ended = true
   }
 
   /** Arguments and reply are latin1 strings: one character for each byte. */
