@@ -35,10 +35,16 @@ const CATEGORIES = [
 ]
 const WORDS = ['GET', 'get', '1', '2', 'EX', 'NX', '0', '*']
 /**
- * As in Redis 7.2: WAIT is in the category `blocking`, COMMAND GETKEYS needs one argument, and
- * ZRANK has an option.
+ * As in Redis 7.2: WAIT is in the category `blocking`, COMMAND GETKEYS and GETKEYSANDFLAGS need one
+ * argument, and ZRANK has an option.
  */
-const DIFFERENT: ReadonlySet<string> = new Set(['wait', 'command|getkeys', 'zrank', 'zrevrank'])
+const DIFFERENT: ReadonlySet<string> = new Set([
+  'wait',
+  'command|getkeys',
+  'command|getkeysandflags',
+  'zrank',
+  'zrevrank',
+])
 /**
  * Jackdaw checks the keys of these commands more strictly: BITFIELD always needs the right to
  * write, and Redis refuses the patterns of SORT only when it executes the command. It checks no key

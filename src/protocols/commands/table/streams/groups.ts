@@ -314,7 +314,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandRow[] = [
   {
     name: 'XCLAIM',
     arity: -6,
-    flags: ['write'],
+    flags: ['write', 'fast'],
     keys: updates(ONE_KEY),
     group: 'stream',
     summary: 'Gives pending entries to a consumer if they have been idle for long enough, and returns them.',
@@ -327,7 +327,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandRow[] = [
   {
     name: 'XAUTOCLAIM',
     arity: -6,
-    flags: ['write'],
+    flags: ['write', 'fast'],
     keys: updates(ONE_KEY),
     group: 'stream',
     summary:
