@@ -69,7 +69,7 @@ test('the last log lines of a stopping member are written', async () => {
       said += chunk
     })
     assert.equal(await stop(member), [0, null])
-    assert.match(said, /stopped: /)
+    assert.match(said, /"msg":"stopped"/)
   } finally {
     await kill(member)
   }
