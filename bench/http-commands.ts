@@ -60,7 +60,7 @@ export async function measureHttpCommands(plan: Plan, jackdaw: Subject): Promise
     title: 'CPU time of a GET',
     text:
       `One member, wrk with ${CONNECTIONS} persistent connections, ${KEYS.toLocaleString('en')} keys in random order, ` +
-      'values of 100 B. Goal: a command takes at most twice the CPU time of the route.',
+      'values of 100 B.',
     head: ['', 'CPU µs per request', `x ${ROUTE.name}`],
     rows: WAYS.map(({ name }) => [
       name,
