@@ -206,10 +206,7 @@ export class Calls implements LinkUser {
       handler(link.peer, body, shape === Shape.Call ? (response) => outbox.respond(kind, number, response) : null)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      this.#logger.warn(
-        { peer: link.peer.name, kind, why: error.message },
-        'refused an invalid request from a member',
-      )
+      this.#logger.warn({ peer: link.peer.name, kind, why: error.message }, 'refused an invalid request from a member')
       if (shape === Shape.Call) fail()
     }
   }
