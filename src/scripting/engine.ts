@@ -102,7 +102,6 @@ export class ScriptEngine {
       },
       isDue,
       pause: () => Promise.resolve(),
-      grown: () => {},
       log: (level, message) => options.log(level, message, this.#user),
     }
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
@@ -181,7 +180,6 @@ export class ScriptEngine {
       call: (memory, start, end, protocol) => exclusive.call(memory, start, end, protocol),
       isDue: () => exclusive.isDue(),
       pause: () => exclusive.pause(),
-      grown: this.#host.grown,
       log: (level, message) => this.#options.log(level, message, input.user),
     })
   }

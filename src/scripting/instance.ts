@@ -40,7 +40,7 @@ export interface ScriptHost {
    * Called when the memory of the script's Lua instance has grown by `bytes`, before the script
    * uses that memory.
    */
-  grown(bytes: number): void
+  grown?(bytes: number): void
   /** Implements `redis.log`. The level is from 0 (debug) to 3 (warning). */
   log(level: number, message: string): void
 }
@@ -134,7 +134,7 @@ export class LuaInstance {
           const before = this.memoryBytes
           this.#heap = Buffer.from(this.#memory.buffer)
           this.memoryBytes = this.#heap.length
-          this.#host?.grown(this.memoryBytes - before)
+          this.#host?.grown?.(this.memoryBytes - before)
         },
       },
       // The C library imports file functions that it never needs, so these stubs just fail.
