@@ -26,11 +26,16 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const portOf = ({ url }: Process): number => Number(new URL(url).port)
 
 /**
- * Waits until the member has read a request that was sent, and then for `GIVE_UP_MS`. The member
- * accepts connections in order, but may read them in any order within one turn of its event loop.
+ * Waits until the member has read everything that was sent to it before. The member accepts
+ * connections in order, but may read them in any order within one turn of its event loop.
  */
-async function patience(port: number): Promise<void> {
+async function caughtUp(port: number): Promise<void> {
   for (let turn = 0; turn < 2; turn++) await call(port, '/live')
+}
+
+/** Waits until the member has read a request that was sent, and then for `GIVE_UP_MS`. */
+async function patience(port: number): Promise<void> {
+  await caughtUp(port)
   await pause(GIVE_UP_MS)
 }
 
@@ -76,6 +81,9 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
       keys.map(async (key, i) => {
         if (WAYS[i % WAYS.length] === 'RESP') await setAndGiveUp(first, key)
         else await putAndGiveUp(portOf(first), key)
+        // A member that has not seen the connection close still takes the client for present, and
+        // forwards its write if the failover ends at that moment.
+        await caughtUp(portOf(first))
         const deletes = i % 4 >= 2
         expected.set(key, deletes ? undefined : 'second')
         const write = () =>
