@@ -208,7 +208,7 @@ export class MajorityLease {
 
   /** Counts the confirmations, and updates the slots for which this member holds the lease. */
   #count(slots: SlotSet, nowMs: number): void {
-    const { routesChangedSoon, self, table } = this.#context
+    const { routesChanged, routesChangedSoon, self, table } = this.#context
     const all = [...this.#confirmations.values()]
     const voters = allVoters([this.#ownVoters(nowMs), ...all.map((confirmation) => confirmation.voters)])
     const held = new SlotSet()
@@ -223,12 +223,17 @@ export class MajorityLease {
       held.addAll(group.slots)
       untilMs = Math.min(untilMs, groupMs)
     }
-    if (nowMs < this.#untilMs ? !held.equals(this.#held) : held.size > 0) routesChangedSoon()
+    const hasChanged = nowMs < this.#untilMs ? !held.equals(this.#held) : held.size > 0
     this.#held = held
     this.#untilMs = untilMs
     this.#completeVersion = held.size === slots.size ? table.primaryVersion : 0
     this.#voters = voters
     this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
+    if (!hasChanged) return
+    routesChangedSoon()
+    // Run the waiting requests before any input is read. Otherwise a newer write to a key could be
+    // executed first, and then be overwritten by the one that has waited.
+    routesChanged()
   }
 
   #decideRefusal(hasQuorum: boolean, voters: Voters, nowMs: number): void {

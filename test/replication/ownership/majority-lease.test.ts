@@ -14,7 +14,7 @@ const test = suite('majority lease')
 const SLOT = 7
 
 /** A primary and one other of three voters, whose responses wait until the test sends them. */
-function scene() {
+function scene(routesChanged: () => void = () => {}) {
   const clock = new FakeClock()
   const network = new FakeNetwork(clock)
   const present = ['me', 'voter'].map((name) => ({ ...peer(name), leaving: false }))
@@ -32,7 +32,7 @@ function scene() {
       onHistoryChanged: ignore,
     })
     const calls = network.join(peer(name))
-    const parts = { self: () => peer(name), clock, calls, table, view: () => view, members }
+    const parts = { self: () => peer(name), clock, calls, table, view: () => view, members, routesChanged }
     return { table, calls, lease: new MajorityLease(contextOf({ ...parts, partition: 'refuse' })) }
   }
   const [{ lease, table }, voter] = [start('me'), start('voter')]
@@ -60,6 +60,15 @@ test('a late confirmation is valid only for what is left of the lease since its 
   assert.equal([lease.delays(SLOT), lease.delaysAny], [false, false])
   clock.advance(99)
   assert.equal([lease.delays(SLOT), lease.delaysAny], [true, true])
+})
+
+test('waiting requests are retried as soon as the lease is held, so that no new request overtakes them', () => {
+  const delayed: boolean[] = []
+  const { clock, lease, respond } = scene(() => delayed.push(lease.delays(SLOT)))
+  clock.advance(10)
+  assert.equal(delayed, [])
+  respond()
+  assert.equal(delayed, [false])
 })
 
 test('a confirmation does not count for a slot that was given up and taken back meanwhile', () => {
