@@ -1,7 +1,7 @@
 /**
- * Chaos, seeds 33 to 48: see chaos/chaos.ts. `npm test` runs these, because they include runs with
+ * Chaos, seeds 33 to 38: see chaos/chaos.ts. `npm test` runs these, because they include runs with
  * volumes.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(33, 48).run()
+chaosSuite(33, 38).run()

@@ -1,6 +1,6 @@
 /**
- * Chaos, seeds 49 to 124: see chaos/chaos.ts.
+ * Chaos, seeds 39 to 124: see chaos/chaos.ts.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(49, 124).run()
+chaosSuite(39, 124).run()
