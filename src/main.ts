@@ -1,6 +1,6 @@
 /**
  * The process: reads the options, runs one server, and stops it on SIGTERM. Only this file creates
- * the system clock and exits.
+ * the system clock. It also ends the process, except at a signal while modules load (signals.ts).
  *
  * Exit codes: 0 after a stop, even if some slots could not be transferred (see the log), and after
  * `--help` and `--version`. 1 if a stop timed out or could not write all changes to disk, if a

@@ -199,8 +199,10 @@ export interface Cluster {
   /** With `persistSync: always`, calls `done` once all writes so far are on this member's disk. */
   sync(done: (error: CacheError | null) => void): void
   /**
-   * True if this member is the only one. All methods of a `Cache` then call back synchronously,
-   * except for `scan`, writes of large values and requests that wait for response memory.
+   * True if this member is the only one. The methods of a `Cache` then normally call back
+   * synchronously. Exceptions are `scan`, work that takes several event-loop turns (such as `count`
+   * or the write of a large value), and requests that wait for response memory, for the disk or
+   * for a locked slot.
    */
   readonly alone: boolean
 
@@ -420,14 +422,15 @@ export interface Cache {
 
   /**
    * Deletes all keys of this database that were written before the call. After an error, nothing
-   * was deleted.
+   * was deleted, unless the error is `NOT_CONFIRMED`: the flush is then applied, but not on disk.
    */
   flush(done: Done<FlushResult>): void
 
   /**
    * Invalidates the keys that have the given prefix or one of the given tags. Entries that were
    * written before the call are hidden at once, and removed in the background. After an error,
-   * nothing was invalidated.
+   * nothing was invalidated, unless the error is `NOT_CONFIRMED`: the invalidation is then applied,
+   * but not on disk.
    */
   invalidate(group: KeyGroup, done: Done<FlushResult>): void
 

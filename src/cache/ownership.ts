@@ -38,8 +38,8 @@ export interface SlotOwnership {
   /** Whether this member has learned the cluster's time and knows a primary for every slot. */
   readonly hasJoined: boolean
   /**
-   * Whether this member is primary of a slot for which it has no valid majority lease. `executes`
-   * is false for such a slot.
+   * Whether requests for some slots of this member may have to wait for a majority lease.
+   * `executes` is false for a slot that waits.
    */
   readonly hasUnconfirmedSlots: boolean
   /** Whether this member may write to the slot now. Unlike `executes`, this ignores slot locks. */
@@ -78,12 +78,14 @@ export interface SlotOwnership {
   copiesHaveRoom(slot: number, bytes?: number): boolean
   /**
    * Evicts entries so that the slot's replicas have memory for `bytes` more. One call performs at
-   * most `steps` eviction steps. Returns true once the replicas have that memory.
+   * most `steps` eviction steps. Returns false if more must be evicted. True does not guarantee the
+   * memory, because it is also returned if this member cannot or should not evict more.
    */
   makeRoomInCopies(slot: number, bytes: number, steps: number): boolean
   /**
    * Returns where to send a request for the slot: `here`, or the member name of the primary.
-   * Returns `null` if the primary is unknown or the slot is locked.
+   * Returns `null` if the primary is unknown or gone. Also returns `null` if this member is the
+   * primary but may not execute requests now, for example because the slot is locked.
    */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null

@@ -1,4 +1,4 @@
-/** Commands for servers: `start`, `ping`, `stats` and `flush`. */
+/** Commands for servers: `start`, `ping`, `stats`, `flush` and `invalidate`. */
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import type { Terminal } from './terminal.ts'

@@ -359,8 +359,9 @@ export class JackdawClient {
    * `timeoutMs` applies to the read and again to the write, but not to `load`. A caller's `signal`
    * ends the call for this caller, also during `load`: `AbortSignal.timeout(500)`.
    *
-   * If any client writes the key during the load, the loaded value is not stored. After a write by
-   * this client, later callers start a new load.
+   * If any client sets the key during the load, the loaded value is not stored. A deletion by
+   * another client prevents storing only with `leaseMs`. After a write by this client, later
+   * callers start a new load.
    *
    * @example
    * const render = async () => '<h1>Home</h1>'

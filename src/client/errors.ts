@@ -119,7 +119,7 @@ const MAY_HAVE_RUN = 'OUTCOMEUNKNOWN'
 
 /**
  * A write was sent, but its response was lost, so it may or may not have been executed. The client
- * did not retry the write, because it is not idempotent.
+ * did not retry the write because it is not idempotent, or its retries have failed too.
  */
 export class OutcomeUnknownError extends JackdawError {
   constructor(cause: unknown) {
@@ -178,7 +178,10 @@ export class ConnectionLostError extends JackdawError {
   }
 }
 
-/** The server sent invalid RESP, or a reply over the client's limit. The connection is closed. */
+/**
+ * The server sent invalid RESP or a reply over the client's limit, which closes the connection. A
+ * reply of an unexpected type also causes this error, but leaves the connection open.
+ */
 export class ProtocolError extends JackdawError {
   constructor(message: string) {
     super('ProtocolError', 'PROTOCOL', 'maybe', message)

@@ -46,8 +46,8 @@ export interface FinishedCall {
 export interface ClientOptions {
   /**
    * The addresses to connect to, as `host:port` or `redis://host:port`. Each can be the address of
-   * any member, or of the cluster's Kubernetes Service. An address with `rediss://` turns TLS on
-   * for all connections. Default `127.0.0.1:6379`.
+   * any member, or of the cluster's Kubernetes Service. `rediss://` turns TLS on for all
+   * connections, and must be used for all addresses or none. Default `127.0.0.1:6379`.
    */
   readonly addresses?: readonly string[]
   /**

@@ -3,9 +3,8 @@
  * All calls share the client's connections, so a raw command must not change the state of its
  * connection, and must have exactly one reply.
  *
- * If a command's only key is its first argument, the command is sent to the primary of that key, so
- * that it does not wait for other members. If such a command only reads, it is retried after a lost
- * connection.
+ * The commands in `READS_ONE_KEY` and `WRITES_ONE_KEY` are routed by their key, so that they do not
+ * wait for other members. Those that only read are retried after a lost connection.
  */
 
 import type { Argument } from './resp.ts'

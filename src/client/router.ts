@@ -17,6 +17,7 @@
  * | The connection was lost. The request may have been executed and may not be repeated | `OutcomeUnknownError` |
  * | MOVED or ASK: another member serves the key, nothing was executed | retry on the shared lane; the router reads the slot map again |
  * | TRYAGAIN: nothing was executed | retry after a delay |
+ * | OUTCOMEUNKNOWN | retry after a delay if it may be repeated, else `OutcomeUnknownError` |
  * | any other error | the request fails |
  */
 import { Backoff } from './backoff.ts'
@@ -267,8 +268,8 @@ export class Router implements ConnectionOwner {
   }
 
   /**
-   * Opens one connection, to the member if one is given, otherwise to the first configured address
-   * that accepts it.
+   * Opens one connection. Tries the member first if one is given, and then the configured addresses
+   * until one accepts the connection.
    */
   async #connect(member: Member | null, acceptsReplicas: boolean = false): Promise<Connection> {
     const { addresses } = this.#settings

@@ -1,5 +1,5 @@
 /**
- * The public interface of the configuration. Only this folder reads the environment of the process.
+ * The public interface of the configuration. In the server, only this folder reads `process.env`.
  */
 
 import { type Machine, readContainerLimit, readMachine } from './machine.ts'

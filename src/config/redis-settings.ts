@@ -1,6 +1,6 @@
 /**
  * Redis settings: for each setting of `redis.conf`, advice on what to use in Jackdaw instead. The
- * advice appears in errors for unknown flags, in warnings, and in the documentation.
+ * advice appears in errors for unknown flags and in the documentation.
  */
 
 export interface RedisSetting {

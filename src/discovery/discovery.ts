@@ -40,8 +40,9 @@ export interface Candidate {
 export interface DiscoverySnapshot {
   readonly candidates: readonly Candidate[]
   /**
-   * The names of the members that the cluster should have, including the local member. They come
-   * from the StatefulSet's `spec.replicas`, or from the static list of seeds.
+   * The names of the members that the cluster should have. In Kubernetes, they come from the
+   * StatefulSet's `spec.replicas`, so a scale-down can remove the local member. Otherwise they are
+   * the local member and the static seeds, if there are any.
    */
   readonly wanted: readonly string[]
   /**

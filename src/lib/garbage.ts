@@ -37,8 +37,8 @@ const YOUNG_BYTES = 4 * 1024 * 1024
  */
 const OLD_BYTES = 8 * 1024 * 1024
 /**
- * A full garbage collection is started only when the buffers that have survived collections of the
- * young generation amount to at least this share of the heap's size. This makes full collections
+ * Buffers that have survived collections of the young generation cause a full garbage collection
+ * only when they amount to at least this share of the heap's size. This makes full collections
  * rarer for a large heap, where they take longer.
  */
 const OLD_SHARE = 1 / 4

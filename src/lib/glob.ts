@@ -5,8 +5,9 @@
  * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
  * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
  * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited to 65,536; a match
- * that needs more fails. Only unusual patterns of almost 1 KiB need more. Callers limit the length
- * of patterns.
+ * that needs more fails. Each byte that a `*` consumes costs a step, so even `*` does not match a
+ * text of 64 KiB. On a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking.
+ * Callers limit the length of patterns.
  */
 import type { Bytes } from './bytes.ts'
 

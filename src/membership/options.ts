@@ -16,9 +16,9 @@ export const PROBE_INTERVAL_MS = 500
 export const MIN_PROBE_TIMEOUT_MS = 200
 export const MAX_PROBE_TIMEOUT_MS = 400
 /**
- * If a member's port is found closed, the member has this long to answer a probe on any other path
- * before it is declared dead. Lower: failovers begin sooner, but a firewall that rejects only some
- * paths causes more needless failovers.
+ * If a member's port is found closed, the member is declared dead no earlier than this long after
+ * the probe began, so that it can answer on any other path. Lower: failovers begin sooner, but a
+ * firewall that rejects only some paths causes more needless failovers.
  */
 export const CLOSED_PORT_WAIT_MS = 100
 /**

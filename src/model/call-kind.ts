@@ -118,7 +118,7 @@ export const CallKind = {
 
   // Calls that the code in `node/` handles.
 
-  /** Returns whether the receiver considers a given member suspect or dead. */
+  /** Returns whether the receiver has a given member in the state `suspect`, `dead` or `left`. */
   IsMissing: 58,
 
   // Calls that the code in `transport/` handles.

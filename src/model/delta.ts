@@ -5,7 +5,7 @@
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Version } from './version.ts'
 
-/** A value below this size is replicated whole, and not as a delta. */
+/** A value of at most this size is replicated whole, and not as a delta. */
 export const MIN_DELTA_BYTES = 256
 
 export class Delta implements Version {

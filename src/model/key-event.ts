@@ -41,8 +41,8 @@ export interface ChangeListener {
    */
   changed(key: string, database: number, event: KeyEvent, origin: string): void
   /**
-   * Called when all keys with a prefix were invalidated. Each member calls its listeners once for
-   * each invalidation.
+   * Called when all keys with a prefix were invalidated. Every member reports the invalidation when
+   * it applies it, so a listener may be called once per member for the same invalidation.
    */
   invalidated(prefix: string, database: number): void
   /**

@@ -14,7 +14,8 @@ export interface MissProjection {
   readonly misses: number
   /**
    * For each memory size in `MEMORY_FACTORS`, the number of misses that the store would have had
-   * with that size. An element is `null` until enough entries were evicted for an estimate.
+   * with that size. An element is `null` if the store has evicted entries lately, but not yet
+   * enough for an estimate.
    */
   readonly projected: readonly (number | null)[]
   /** The length of the time window that the counts cover, in ms. */

@@ -1,8 +1,8 @@
 /**
  * Supported versions of the protocol between members. The range is part of every gossip packet, of
- * the handshake of every stream, and of every snapshot. Two members can communicate if their ranges
- * overlap. Fields may be appended within a version, and members ignore unknown fields. Version 1 is
- * that of Jackdaw 0.1.0.
+ * every member record, and of the handshake of every stream. Two members can communicate if their
+ * ranges overlap. Fields may be appended within a version, and members ignore unknown fields.
+ * Version 1 is that of Jackdaw 0.1.0.
  */
 export const PROTOCOL_MIN = 3
 export const PROTOCOL_MAX = 3

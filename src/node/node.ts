@@ -738,9 +738,10 @@ export class Node {
   }
 
   /**
-   * Whether this member may take over slots in a failover. That requires four things: it has joined
-   * the cluster or may start alone, it knows of no incompatible member while it is starting, it has
-   * chosen its initial cluster time, and its streams reach most members.
+   * Whether this member may take over slots in a failover. It must have joined the cluster or be
+   * allowed to start alone, and must have chosen its initial cluster time. Its streams must reach
+   * most members, and it must not have withdrawn (`path-check.ts`). While it is starting, it must
+   * also know of no member that it cannot join.
    */
   #mayStartFailover(): boolean {
     if (this.#paths.isWithdrawn) return false

@@ -57,7 +57,7 @@ export class PeerReachability {
 
   /**
    * Whether streams reach most live members, so that this member may take slots. True if gossip
-   * knows no other member.
+   * knows no other live member.
    */
   get reachesMost(): boolean {
     return this.#live === 0 || this.#most

@@ -1,4 +1,4 @@
-/** The public interface of metrics, logs and health checks. */
+/** The public interface of metrics, logs and memory advice. */
 export type { Histogram } from './histogram.ts'
 export { openLog } from './log.ts'
 export { memoryAdviceOf } from './memory-advice.ts'

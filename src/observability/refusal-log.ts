@@ -78,7 +78,10 @@ export class RefusalLog {
     return [...this.#rows.values()].filter(({ lastMs }) => nowMs - lastMs < KEPT_MS).sort(latestFirst)
   }
 
-  /** The number of errors of the last hour, not counting routine errors such as redirects. */
+  /**
+   * The number of errors in `rows`, not counting routine errors such as redirects. A row counts all
+   * errors since its `firstMs`, which can be more than an hour ago.
+   */
   get unexpected(): number {
     return this.rows().reduce((sum, { count, isRoutine }) => sum + (isRoutine ? 0 : count), 0)
   }

@@ -58,8 +58,8 @@ export interface Term extends Stamp {
    */
   readonly generation: number
   /**
-   * Whether the member saw a majority of the cluster's members when it became primary under this
-   * term.
+   * Whether the term is backed by a majority of the members. The flag is set in a failover, or
+   * later when the primary raises its rank (`stability.ts`). A planned transfer inherits it.
    */
   readonly hasQuorum: boolean
   /**
@@ -71,8 +71,9 @@ export interface Term extends Stamp {
   readonly isProvisional: boolean
   readonly history: History
   /**
-   * The former primary, which handed the slot over with all its entries in a planned transfer.
-   * Absent if the term began with a failover.
+   * The former primary, which handed the slot over with all its entries in a planned transfer. If a
+   * primary has raised its rank, this is the primary itself. If it has reverted a transfer, this is
+   * the target of that transfer. Absent if the term began with a failover.
    */
   readonly from?: Process
 }

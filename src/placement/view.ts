@@ -22,8 +22,8 @@ export interface ViewInput {
   /** Members in the states alive and suspect, including this one. */
   readonly present: Iterable<Presence>
   /**
-   * The members on the hash ring that are known to have ended, because their pod was deleted or
-   * they have left the cluster.
+   * The members that are known to have ended, because their pod was deleted or they have left the
+   * cluster. They need not be on the hash ring any more.
    */
   readonly confirmedGone: Iterable<string>
   /**

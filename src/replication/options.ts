@@ -262,8 +262,8 @@ export const DELETED_ENTRIES_PER_TURN = 512
  */
 export const MAX_TAKEN_SLOTS: number = Math.max(64, SLOT_COUNT / 16)
 /**
- * Before a primary hands slots to a new owner, it waits up to this time for all replicas to
- * acknowledge its last writes.
+ * Before a primary hands slots to a new owner, it waits up to this time for the responsive replicas
+ * to acknowledge its last writes. It does not wait if there is only one such replica.
  */
 export const TRANSFER_SYNC_MS = 200
 /**
@@ -284,8 +284,8 @@ export const TAKE_BACK_MS = 2000
  */
 export const TRANSFER_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 128)
 /**
- * The number of slots in one transfer batch when a stopping member is close to its deadline. Lower:
- * the member takes longer to stop.
+ * The number of slots in one transfer batch once a stopping member hurries: after `drainMs`, or
+ * when it is close to its deadline. Lower: the member takes longer to stop.
  */
 export const HURRIED_BATCH_SLOTS: number = Math.max(16, SLOT_COUNT / 64)
 /**

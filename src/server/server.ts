@@ -73,8 +73,8 @@ const LAST_REQUESTS_MS = 10_000
 const LEAVE_MS = 500
 const CLOSING_MS = 1000
 /**
- * A stopping member turns off the rate limit for slot transfers this long before `stopTimeoutMs`
- * expires. Without the rate limit, this time is enough to transfer all slots.
+ * A stopping member turns off the rate limit for slot transfers after `drainMs`, but at the latest
+ * this long before `stopTimeoutMs` expires, so that a long drain leaves time for the transfers.
  */
 const HURRY_MS = 10_000
 

@@ -28,8 +28,8 @@ const READ_MS = 5000
 const STEP_MS = 100
 /**
  * The store shrinks in steps. Each step lowers its memory limit by this share, but by at most
- * `MAX_STEP_BYTES`. One step uses only a quarter of the memory that the store keeps free for
- * incoming writes.
+ * `MAX_STEP_BYTES`. Such a step uses at most a quarter of the memory that the store keeps free for
+ * incoming writes. A step is larger if the store has more unused memory beyond that reserve.
  */
 const STEP_SHARE = 1 / 128
 const MAX_STEP_BYTES = 32 * 2 ** 20

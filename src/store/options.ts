@@ -43,8 +43,8 @@ export const FEW_OWN_SHARE = 1 / 8
  */
 export const TOMBSTONE_SHARE = 0.05
 /**
- * Each eviction samples this many random entries and removes the most evictable one. Must be at
- * most 8. Higher: closer to the exact eviction order, but slower.
+ * Each eviction samples this many random entries and removes the most evictable one. Higher:
+ * closer to the exact eviction order, but slower.
  */
 export const EVICTION_SAMPLES = 8
 /**

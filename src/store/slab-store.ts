@@ -84,8 +84,8 @@ import {
 
 /**
  * The memory that is set aside for the inner nodes of the indexes, which are outside the arena: a
- * fixed amount, and a share of the limit. An entry with its indexes takes at least 73 bytes, of
- * which at most one is in inner nodes.
+ * fixed amount, and a share of the limit. The smallest entry takes about 57 bytes with its indexes,
+ * and needs less than half a byte in inner nodes.
  */
 const FIRST_NODES_BYTES = 8 * 1024
 const DIRECTORY_SHARE = 1 / 73

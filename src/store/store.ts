@@ -3,8 +3,9 @@
  * by prefix and by suffix.
  *
  * The store has no clock: callers pass `nowMs`, in ms since 1970 by the hybrid clock. It compares
- * versions but creates none, and reports removed entries only to `onDrop`. A returned `Entry`
- * refers to the memory of the store. It is valid until the next call that changes the store.
+ * versions but creates none, and reports removed entries only to its callbacks and its log. A
+ * returned `Entry` refers to the memory of the store. It is valid until the next call that changes
+ * the store.
  *
  * Tombstones are entries with a key, a version and a slot. They count in `bytes` and in digests,
  * and only `peek` and `scanSlot` return them. An expired entry is hidden from `get` and `search` at
@@ -46,7 +47,8 @@ export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
  * - `full`: the limit is reached and nothing may be evicted (`noeviction`, or the entry alone
  *   exceeds the limit).
  *
- * Except for `applied`, nothing was changed, but expired entries may have been removed.
+ * Except for `applied`, the entry was not stored. Expired or invalidated entries may still have
+ * been removed. After `full`, other entries may also have been evicted.
  */
 export type ApplyOutcome = 'applied' | 'same' | 'stale' | 'full'
 
@@ -127,7 +129,9 @@ export interface StoreStats {
    */
   readonly peakBytes: number
   /**
-   * The used memory plus the free blocks that the store keeps for new entries. At most `maxBytes`.
+   * The used memory plus the free blocks that the store keeps for new entries. Normally at most
+   * `maxBytes`. It can be higher during an overdraft (`MAX_OVERDRAFT_BYTES`), or after the limit
+   * was lowered.
    */
   readonly allocatedBytes: number
   readonly maxBytes: number
@@ -356,14 +360,16 @@ export interface Store {
   /**
    * Removes the local copy of an entry that its primary has removed, but only if the copy has
    * exactly this version. Leaves no tombstone. Pass `evictedMs` if the primary has evicted the
-   * entry. The eviction statistics then record an eviction at that time. O(1).
+   * entry. The eviction policy and the size advisor then record an eviction at that time, but
+   * `evictedTotal` does not count it. O(1).
    */
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean
 
   /**
    * Prepares the search indexes that this query needs, and returns whether `search` can answer at
-   * once. Marks these indexes as in use. If one is incomplete, inserts at most `maxSteps` more
-   * entries into it. `sweep` also continues to build an incomplete index.
+   * once. Marks these indexes as in use. If the prefix index is incomplete, inserts about
+   * `maxSteps` more entries into it. `sweep` also continues to build that index. Only `sweep`
+   * builds the suffix index, which `search` can do without.
    */
   prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean
 
@@ -420,8 +426,8 @@ export interface Store {
   slotBytes(slot: number): number
 
   /**
-   * Returns the timestamp of the newest version that was ever stored in the slot, in ms since 1970,
-   * or 0. O(1).
+   * Returns the timestamp of the newest version that was stored in the slot since the store was
+   * last empty, in ms since 1970, or 0. O(1).
    */
   slotNewestMs(slot: number): number
 
@@ -481,7 +487,10 @@ export interface Store {
 
   readonly rules: Rules
 
-  /** The highest version stamp of all entries, or `ZERO_STAMP` if the store is empty. O(1). */
+  /**
+   * The highest stamp of any version or tags that were stored since the store was last empty, even
+   * if that entry is gone. `ZERO_STAMP` if the store is empty. O(1).
+   */
   readonly highestStamp: Stamp
 
   /**

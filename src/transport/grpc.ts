@@ -67,8 +67,8 @@ const HANG_UP_MS = 100
 
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.keepalive_time_ms': 1500,
-  // If a member pauses for longer than this, its streams break, and writes in flight have an
-  // unknown outcome.
+  // If a member pauses for longer than this, its streams may break, and writes in flight then have
+  // an unknown outcome.
   'grpc.keepalive_timeout_ms': 1500,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.initial_reconnect_backoff_ms': 100,

@@ -64,7 +64,7 @@ export const CHANNELS: readonly Channel[] = ['request', 'replication']
 export interface MessageStream {
   /**
    * Queues a message. Messages arrive in order, and none is lost while the stream is open. If the
-   * stream is not open, the message is dropped. The message is copied before this function returns,
+   * stream has ended, the message is dropped. The message is copied before this function returns,
    * unless `headroom` is given. `headroom` is the number of unused bytes before the message in its
    * underlying buffer. With it, the buffer must not change until the receiver has acknowledged the
    * message or the stream has ended.
@@ -82,7 +82,10 @@ export interface MessageStream {
 }
 
 export interface MessageStreamHandlers {
-  /** Called when the other side has accepted an outgoing stream. */
+  /**
+   * Called when the other side has accepted an outgoing stream. Only the simulated network calls
+   * this handler, and grpc.ts does not.
+   */
   opened?(): void
   /** Called for each received message. The handler may keep the buffer. */
   message(message: Buffer): void

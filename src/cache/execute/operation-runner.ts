@@ -731,7 +731,7 @@ export class OperationRunner {
 
   /**
    * Sets the timestamp of an entry's tags. Invalidating a tag hides the entry only if the
-   * invalidation is later than this timestamp. A value that was computed under a stampede lease
+   * invalidation has this or a later timestamp. A value that was computed under a stampede lease
    * gets the lease's timestamp, so that an invalidation during the computation hides the value too.
    */
   #stampTags(operation: Operation, entry: Entry): void {

@@ -32,8 +32,8 @@ const EXPIRES = 4
 
 export function writeResponse(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
-  // Only a GET without flags that has found a string gets the compact response of `writeValue`. All
-  // other operations get a full outcome.
+  // Only a GET that has found a string, and has no flag other than `Flag.AnyType`, gets the compact
+  // response of `writeValue`. All other operations get a full outcome.
   if (
     entry === null ||
     operation.code !== Op.Get ||

@@ -193,7 +193,7 @@ const locked = struct({
   leases: list(u32, entry),
   /** The versions of watched keys that do not exist. */
   missing: list(u32, struct({ key: block, ms: u48, counter: u16, writer: text })),
-  /** The primary has no memory for a further value. */
+  /** The primary, or a replica of one of the slots, has no memory for a further value. */
   isFull: bool,
 })
 export type Locked = ValueOf<typeof locked>

@@ -81,9 +81,9 @@ export class ClusterCommands implements Cluster {
   }
 
   /**
-   * Registers the handler for a flush or an invalidation. The handler responds once the change is
-   * on disk. If the disk fails, no response is sent, so the caller times out and reports this
-   * member as not reached.
+   * Registers the handler for a flush or an invalidation. With `persistSync: always`, the handler
+   * responds only once the change is on disk. If the disk then fails, no response is sent, so the
+   * caller times out and reports this member as not reached.
    */
   #handleChange<Request>(call: Call<Request, void>, change: (request: Request) => void): void {
     this.#calls.handle(call, (request, respond) => {

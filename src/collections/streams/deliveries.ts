@@ -34,8 +34,8 @@ export class Deliveries {
    */
   #reader: { readonly name: Buffer; readonly found: Consumer | null; readonly nowMs: number } | null = null
   /**
-   * Set if the consumer has read a new entry or claimed one. `apply` then updates the time at which
-   * the consumer was last active.
+   * Set if the consumer has claimed an entry, or has read a new one without NOACK. `apply` then
+   * updates the time at which the consumer was last active.
    */
   isActive = false
 
@@ -82,8 +82,8 @@ export class Deliveries {
   }
 
   /**
-   * Adds a stream entry's ID and fields to the results. Returns false if the results are now too
-   * long for a reply.
+   * Adds a stream entry's ID and fields to the results. Returns false if the reply now exceeds
+   * `MAX_RESULT_BYTES`, so that no further entry may be added.
    */
   returnEntry(id: Buffer, fields: Buffer | null): boolean {
     const call = this.#call

@@ -1,5 +1,5 @@
 /**
- * Commands on the entries of streams. In arguments and results, an entry is two strings: its ID,
+ * Commands on the entries of streams. In the results of a command, an entry is two strings: its ID,
  * and its fields and their values as strings. An ID has 16 bytes: milliseconds and a sequence
  * number, both big-endian, so the order of the bytes is that of the entries.
  *

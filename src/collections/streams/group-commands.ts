@@ -3,7 +3,7 @@
  * refused command encodes a `StreamRefusal` in `count`. Numbers in arguments and results are
  * decimal.
  *
- * A command that depends on the current time has that time as an extra argument before the group. A
+ * A write that depends on the current time has that time as an extra argument before the group. A
  * request from a client leaves it empty. The primary fills in its own time before it replicates the
  * command.
  */

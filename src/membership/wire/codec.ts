@@ -11,8 +11,9 @@
  * the slots of keys. Senders without a common protocol version are rejected. The head and the ping
  * are the same in all versions.
  *
- * The field `receiver` is the CRC-32 of the receiving member's name, or 0 in a reply. Two clusters
- * may have the same id, and a member of one can get the address of a dead member of the other.
+ * The field `receiver` is the CRC-32 of the receiving member's name, or 0 in a relay's ack or nack.
+ * Two clusters may have the same id, and a member of one can get the address of a dead member of
+ * the other.
  *
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.

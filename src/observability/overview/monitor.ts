@@ -118,7 +118,7 @@ export class Monitor {
   }
 
   /**
-   * Builds the overview of the cluster, which takes up to a second. Of the history, it includes
+   * Builds the overview of the cluster, which takes up to 2 s. Of the history, it includes
    * only the samples whose step number (time divided by `STEP_MS`) is above `afterStep`.
    */
   overview(afterStep: number, done: (overview: Overview) => void): void {

@@ -42,8 +42,8 @@ export interface ShownMember {
   readonly version: string
   readonly slots: number
   /**
-   * The member's latest figures, which match the last point of the charts. `null` if the member is
-   * down or has no sample.
+   * The member's latest figures. The first three come from its samples, and are `null` if it is
+   * down or has no sample. The others come from its report, and are `null` if it did not respond.
    */
   readonly keys: number | null
   readonly requests: number | null
@@ -67,8 +67,9 @@ export interface ShownCopy extends RunningCopy {
 }
 
 /**
- * The health level of the cluster. `warn`: the next failure can lose keys. `bad`: a member is down,
- * or some keys are not served.
+ * The health level of the cluster. `warn`: a member is down or not ready, or slots lack a replica.
+ * `bad`: some keys are not served, or a member cannot be sent data, or a member is down while slots
+ * lack a replica or another member does not respond.
  */
 export type Level = 'ok' | 'warn' | 'bad'
 
@@ -110,8 +111,8 @@ export interface Overview {
   readonly advice: MemoryAdvice | null
   readonly events: readonly ShownEvent[]
   /**
-   * The number of errors that clients got in the last hour, not counting expected errors such as
-   * redirects. `TOP` lists the errors.
+   * The number of errors that clients got, without expected errors such as redirects. An error that
+   * occurred in the last hour counts with its earlier repetitions. `TOP` lists the errors.
    */
   readonly refused: number
   readonly stepMs: number

@@ -26,7 +26,7 @@ export function nameOf(key: Buffer, start: number = 0, end: number = key.length)
 
 /**
  * Returns the prefixes under which a key is counted: `shop:` and `shop:cart:` for `shop:cart:7`. A
- * key without separators has the empty prefix.
+ * key that matches neither `SEGMENTS` nor `WORD` has the empty prefix.
  */
 export function prefixesOf(name: string): readonly string[] {
   const start = name.startsWith('\0') ? PREFIX_BYTES : 0

@@ -149,7 +149,7 @@ export interface TopReport {
   readonly advice: MemoryAdvice | null
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]
-  /** The slowest commands of the last 15 minutes that are still in the slow logs. */
+  /** The slowest commands of the last 15 minutes, at most one per member and second. */
   readonly slowest: readonly SlowCommand[]
   /** The errors that clients have received in the last hour. Routine errors come last. */
   readonly refused: readonly RefusedCommand[]

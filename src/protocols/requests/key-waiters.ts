@@ -122,7 +122,10 @@ export class KeyWaiters implements ChangeListener {
     if (queue !== undefined && (mayHelp || queue.consumers > 0)) this.#notify(queue)
   }
 
-  /** An invalidation only removes entries, so it cannot unblock a request. */
+  /**
+   * Does nothing, because an invalidation only removes entries. Unlike a deletion, it does not
+   * cause a retry of the requests of a consumer group.
+   */
   invalidated(): void {}
 
   reset(): void {

@@ -139,8 +139,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   #lastReadFull = false
   /**
-   * True while reading is paused, because the input of all clients together exceeds its memory
-   * limit.
+   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
    */
   #inputHeld = false
   #inputEnded = false

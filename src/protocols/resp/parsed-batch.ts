@@ -2,9 +2,9 @@
  * Parsed batch: a `CommandBatch` that reads consecutive commands directly from the RESP input of
  * one client. See `wire/batch-parser.ts`.
  *
- * Besides plain GET and SET, a batch takes all commands that consist of one operation, have the
- * flag `fast`, and do not read their arguments for the reply. So no command takes long, and the
- * time slice can be checked after the batch.
+ * Besides plain GET and SET, a batch takes the commands that consist of one operation on one key,
+ * have the flag `fast`, and do not read their arguments for the reply. So no command takes long,
+ * and the time slice can be checked after the batch.
  */
 import type { User } from '../../access/index.ts'
 import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../cache/operation.ts'
@@ -19,7 +19,7 @@ import type { Parser } from './wire/parser.ts'
 
 /**
  * A command with more arguments or more bytes than these limits is not added to a batch, but
- * executed on its own.
+ * executed on its own. The limits do not apply to plain GET and SET.
  */
 const MAX_ARGUMENTS = 99
 const MAX_COMMAND_BYTES = 4096

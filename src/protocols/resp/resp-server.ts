@@ -78,8 +78,8 @@ export interface RespServerOptions {
   readonly idleTimeoutMs: number
   /**
    * The size limit, in bytes, for one command with its arguments, and for all commands of one
-   * transaction. If it is too low for one key and one value of the maximum size, the server uses
-   * that size instead.
+   * transaction. The limit for one command is raised if it is too low for one key and one value of
+   * the maximum size. The limit for a transaction is not raised.
    */
   readonly maxRequestBytes: number
   readonly clientMemory: ClientMemory
@@ -127,9 +127,9 @@ const REQUEST_OVERHEAD_BYTES = 4096
  */
 const CLOSE_STEPS = 10
 /**
- * A stopping server keeps a connection open for this long after a blocking pop such as BLPOP. A job
- * queue worker needs the connection to record the job that it has just popped, and the job would
- * otherwise be lost.
+ * In the first half of the grace period, a stopping server keeps a connection open for this long
+ * after a blocking pop such as BLPOP. A job queue worker needs the connection to record the job
+ * that it has just popped, and the job would otherwise be lost.
  */
 const AFTER_POP_MS = 1000
 /** Initial size of the buffer for replies that are discarded. */

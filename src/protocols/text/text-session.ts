@@ -372,7 +372,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Pauses reading while too many of the client's commands are waiting to be executed, or while the
+   * Pauses reading while a command is in progress, while the session has yielded, or while the
    * input of all clients exceeds its memory limit. Unread responses must not pause reading: a
    * client that writes its whole pipeline before it reads any response would deadlock.
    */

@@ -57,7 +57,7 @@ export class Discards {
 
   /**
    * Begins to remove entries of the slot in the background: those that `selection` selects, or all
-   * of them if it is `null`. When all entries are removed, the caller must call `finish` before it
+   * of them if it is `null`. If `selection` is `null`, the caller must call `finish` before it
    * stores another entry in the slot.
    */
   begin(slot: number, selection: Selection | null = null): void {

@@ -244,8 +244,8 @@ export class SlotTable {
 
   /**
    * Whether this member has a copy of the slot, even an empty or partial one. A copy exists from
-   * the moment that the slot is first streamed to this member or gets an entry, until the copy is
-   * deleted.
+   * the moment that this member follows the slot, becomes its primary or restores it from disk,
+   * until the copy is deleted.
    */
   hasCopy(slot: number): boolean {
     return this.#hasCopy[slot] === 1

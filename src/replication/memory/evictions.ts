@@ -48,8 +48,9 @@ export class Evictions {
   }
 
   /**
-   * Evicts entries until a write fits into the memory of every replica. Returns false, without
-   * evicting, if some copy could not hold the write even after all possible evictions.
+   * For each replica in which a write would not fit, evicts entries until it fits, but only about
+   * as many bytes as the write adds. Returns false, without evicting, if some copy could not hold
+   * the write even after all possible evictions, unless its atomic unit was already admitted.
    */
   admit(entry: Entry, slot: number, replicas: readonly ReplicationSender[]): boolean {
     const { hybrid, store } = this.#context
@@ -60,7 +61,7 @@ export class Evictions {
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
     const replaced = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#replaced, slot) ? this.#replaced : null
     // A write that does not make its entry larger is always admitted. Such a write may still add an
-    // expiry time to the entry, but the store reserves memory for expiry times.
+    // expiry time to the entry, but the store takes those bytes from its reserve of free memory.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
     if (bytes > roomBytes && store.unit.admission !== 'admitted') return false

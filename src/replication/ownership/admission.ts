@@ -13,7 +13,10 @@ import type { Fence } from './fence.ts'
 import type { MajorityLease } from './majority-lease.ts'
 import type { OwnershipTransfer } from './transfer.ts'
 
-/** The member that serves a slot: this one, the name of another one, or `null` if none is known. */
+/**
+ * The member that serves a slot: this one, or the name of another one. `null` if no live primary is
+ * known, or if the term names this member but it may not execute requests for the slot now.
+ */
 export type Route = 'here' | string | null
 
 export class Admission {
@@ -46,7 +49,8 @@ export class Admission {
 
   /**
    * Decides whether a request for the slot is executed here, is forwarded, or waits. It waits while
-   * the slot has no known primary, or is being transferred to this member.
+   * the slot has no live primary, or is being transferred to this member. It also waits while this
+   * member is the primary but is fenced, lacks the majority lease, or has the slot locked.
    */
   decide(slot: number): 'execute' | 'wait' | 'forward' {
     if (this.executes(slot)) return 'execute'

@@ -135,9 +135,9 @@ export class RoutingTableBroadcast {
     hybrid.observe(rule)
     this.#conflicts.onLateRule(rule, isRequest)
     changes.reportInvalidation(rule)
-    // An invalidation of a key prefix is passed on to other members only while it is recent.
-    // Members forget old invalidations, so they would treat an old one as new each time it arrived,
-    // and send it back and forth forever.
+    // An invalidation of a key prefix triggers a broadcast only while it is recent. Members forget
+    // old invalidations, so they would treat an old one as new each time it arrived, and send it
+    // back and forth forever.
     if (rule.scope === 'database') this.changed(true)
     else if (rule.ms > hybrid.stampMs() - MIN_RULE_MS) this.changed(false)
   }

@@ -312,10 +312,11 @@ export class Replicas {
 
   /**
    * Announces a new term for the slots to all their replicas, with a transfer record in each
-   * replication stream. If the slots move to another member, the record is sent only when the
-   * replicas have acknowledged this member's last writes, or after `TRANSFER_SYNC_MS`. Otherwise
-   * the new primary could compare its data with a replica that has not received those writes yet,
-   * and the replica's copy would seem to differ.
+   * replication stream. If the slots move to another member and at least two replicas keep up with
+   * their streams, the record is delayed. It is sent when these replicas have acknowledged this
+   * member's last writes, or after `TRANSFER_SYNC_MS`. Otherwise the new primary could compare its
+   * data with a replica that has not received those writes yet, and the replica's copy would seem
+   * to differ.
    */
   writeTransfer(number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context

@@ -108,8 +108,8 @@ export class Evictor {
   /**
    * To make space for a large value, one entry is chosen for eviction and the blocks next to it are
    * emptied. `#victim` is the address of the chosen entry. `#takesCold` says whether rarely used
-   * live neighbours may be evicted too. It is false if the chosen entry is a tombstone or has
-   * expired.
+   * live neighbours may be evicted too. `#clearAt` sets it to false if the chosen entry is a
+   * tombstone or has expired. `#clearMore` always sets it to true.
    */
   #victim = 0
   #takesCold = false
@@ -301,8 +301,8 @@ export class Evictor {
   /**
    * Evicts entries until `granules` are free, in addition to the memory that is always kept free.
    * `creditGranules` is memory to count as already free, such as the block that the write replaces.
-   * Returns false if not enough can be freed. In that case, only expired or invalidated entries
-   * were removed.
+   * Returns false if not enough can be freed. Live entries may have been evicted even then, if the
+   * missing memory is in slots of other primaries.
    */
   makeRoom(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false

@@ -3,10 +3,11 @@
  * out whether they have the same entries.
  *
  * The hash of an entry has 64 bits and covers its key, its version, and whether it is a tombstone.
- * Value, kind and expiry need no hashing, because they never change without the version. The hash
- * is added to the digest of its slot when the entry is stored, and subtracted when it is removed,
- * each half modulo 2^32. The order of changes has no influence, and a change costs O(key). With
- * exclusive or instead of a sum, two equal errors would cancel each other.
+ * Value, kind and expiry need no hashing, because a write never changes them without the version.
+ * The invalidation of a tag does, but leaves the digest as it is. The hash of an entry is added
+ * to the digest of its slot when the entry is stored, and subtracted when it is removed, each half
+ * modulo 2^32. The order of changes has no influence, and a change costs O(key). With exclusive or
+ * instead of a sum, two equal errors would cancel each other.
  *
  * The hash is MurmurHash3 (Austin Appleby), reduced to two lanes that both read every word. It is
  * part of the protocol between members, and a test pins its results. It is not cryptographic. That

@@ -75,7 +75,7 @@ export class Indexes {
     this.#hash = HalfSipHash.keyedBy(random)
   }
 
-  /** Size of all indexes in bytes. */
+  /** The memory of all indexes and of the whole arena, with entries and free blocks, in bytes. */
   get bytes(): number {
     return FIXED_BYTES + this.search.directoryBytes + this.tables.directoryBytes + this.arena.takenBytes
   }

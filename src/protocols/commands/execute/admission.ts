@@ -13,7 +13,8 @@ import { denialOf, NO_PERMISSION } from '../table/permissions.ts'
 
 /**
  * The maximum number of arguments of a command. Commands with one operation for each key, such as
- * MGET, are limited by their memory instead.
+ * MGET, are limited by their memory instead. A command with a single operation, such as SADD, is
+ * checked only when it is queued after MULTI.
  */
 const MAX_DIRECT_ARGUMENTS = 16_384
 
@@ -68,8 +69,8 @@ export function checkArgumentCount(args: Arguments): void {
 }
 
 /**
- * Throws if a command such as MGET has so many keys that its `Operation` objects, one for each key,
- * would need more than `limitBytes` of memory. The check runs before they are allocated.
+ * Throws if a command that cannot be divided, such as MSETNX, has so many keys that its `Operation`
+ * objects would need more than `limitBytes` of memory. The check runs before they are allocated.
  */
 export function checkKeyCount(command: ResolvedCommand, args: Arguments, limitBytes: number): void {
   if ((args.count - 1) * OPERATION_OVERHEAD_BYTES <= limitBytes) return

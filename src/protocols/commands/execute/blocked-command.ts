@@ -16,8 +16,9 @@ import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.t
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
 /**
- * If an attempt of a blocked command fails because a slot could not be locked, the command is
- * attempted again after this delay.
+ * If an attempt of a blocked command fails with `TRY_AGAIN`, for example because a slot could not
+ * be locked, the command is attempted again after this delay. If the first attempt fails, the
+ * client gets the error instead.
  */
 const RETRY_MS = 100
 /**
@@ -103,9 +104,9 @@ export class BlockedCommand {
             return
           }
           parts = partsOf(fixed, keys)
-          // This attempt found no data. If the command is a pop, the key is empty, so the other
-          // clients that are blocked on it need not try. If it is a read such as XREAD, the others
-          // must still try, because each reader may wait for different entries.
+          // The argument is the result of this attempt if no part finds data. After a pop, the key
+          // is then empty, so the other clients that are blocked on it need not try. After a read
+          // such as XREAD, they must still try, because each reader may wait for different entries.
           tryNext(command.writes ? 'nothing' : 'unfit')
         }
         pinned.then(begin).catch(reject)

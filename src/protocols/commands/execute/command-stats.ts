@@ -4,7 +4,8 @@
  *
  * All commands that arrive in one socket read are timed together, and the elapsed time is divided
  * equally among them. So a command is timed individually unless the client pipelines. A command
- * that completes asynchronously is always timed individually.
+ * with a single operation that completes asynchronously is always timed individually. For other
+ * asynchronous commands, such as EVAL or BLPOP, only the synchronous part is timed.
  */
 import type { Clock } from '../../../lib/clock.ts'
 import type { CommandTimes } from '../session/session.ts'
@@ -73,8 +74,8 @@ export class CommandStats {
   }
 
   /**
-   * Counts a call of the command `id` that completes synchronously, between `begin` and `end`. It
-   * gets an equal share of the time between these two.
+   * Counts a call of the command `id` that starts between `begin` and `end`. The call gets an equal
+   * share of the time between these two, even if it completes later.
    */
   count(id: number): void {
     this.countMany(id, 1)

@@ -55,7 +55,8 @@ export interface DispatcherContext extends PipelineContext {
   readonly keyBatch: KeyBatch
   /**
    * The memory limit for the queued commands of one transaction, in bytes. Each command is charged
-   * the size of its arguments, plus a fixed overhead for itself and for each of its keys.
+   * the size of its arguments, plus a fixed overhead. A command with several operations, such as
+   * MSET, is also charged an overhead for each argument.
    */
   readonly maxTransactionBytes: number
   /**
@@ -64,8 +65,8 @@ export interface DispatcherContext extends PipelineContext {
    */
   readonly maxManyBytes: number
   /**
-   * The size limit for all replies of one transaction, in bytes. Beyond it, further commands get an
-   * error reply instead of being executed.
+   * The size limit for all replies of one transaction, in bytes. Beyond it, further commands
+   * without operations on keys get an error reply instead of being executed.
    */
   readonly maxReplyBytes: number
   readonly atomic: AtomicCommands

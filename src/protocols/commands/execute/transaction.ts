@@ -98,8 +98,9 @@ export interface TransactionOptions {
   readonly atomic: AtomicCommands
   readonly done: () => void
   /**
-   * The size limit for all replies of the transaction, in bytes. Beyond it, further commands get an
-   * error reply instead of being executed.
+   * The size limit for all replies of the transaction, in bytes. Beyond it, further commands
+   * without operations on keys get an error reply instead of being executed. The results of each
+   * atomic unit are limited separately, by `MAX_UNIT_RESULT_BYTES`.
    */
   readonly maxReplyBytes: number
   /**

@@ -4,7 +4,7 @@
 
 /**
  * Limit for the number of distinct error codes, because scripts can reply with any word. Beyond the
- * limit, an error with a new code is counted only in the total number of errors.
+ * limit, an error with a new code is counted only in the total and for its command.
  */
 const MAX_CODES = 128
 const MAX_CODE_CHARS = 64

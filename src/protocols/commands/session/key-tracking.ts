@@ -133,8 +133,8 @@ export class KeyTracking implements ChangeListener {
   }
 
   /**
-   * Turns CLIENT TRACKING off for a client. Its ID is not removed from the table of read keys
-   * (`#readers`) now, but only when each of those keys changes.
+   * Turns CLIENT TRACKING off for a client. Its ID stays in the table of read keys (`#readers`)
+   * until the key changes or `remember` prunes the ID. After the last client, the table is cleared.
    */
   turnOff(session: TrackedSession): void {
     const client = session.tracking

@@ -300,8 +300,8 @@ export class Session implements Requester, ErrorCounter {
   asking = false
   replyMode: ReplyMode = 'on'
   /**
-   * True while PUBLISH is being executed. If the client is subscribed to the channel itself, its
-   * message is held back so that the reply to PUBLISH is sent first.
+   * True during the synchronous part of PUBLISH. If the client is subscribed to the channel itself,
+   * its message is held back so that the reply to PUBLISH is sent first.
    */
   publishing = false
   /**

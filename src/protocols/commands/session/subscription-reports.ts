@@ -1,7 +1,7 @@
 /**
  * Subscription reports: collects the subscriptions of the whole cluster for the PUBSUB command.
  * Each member knows only the subscriptions of its own clients, so every PUBSUB call asks the other
- * members.
+ * members, except on the port for cluster clients.
  *
  * The members return all channel and pattern names, because they do not know which user is asking.
  * The PUBSUB command then hides the names that its user must not see. Lists of names are built and

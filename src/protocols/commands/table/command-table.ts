@@ -36,12 +36,14 @@ export class ResolvedCommand {
    * are tracked one by one.
    */
   readonly reads: boolean
-  /** True if a `CommandBatch` can contain the command. */
+  /**
+   * True if a `CommandBatch` can contain the command. A plain SET is batched without this flag.
+   */
   readonly isBatched: boolean
   /**
-   * True if the command is a single operation that never copies a collection, and so takes little
-   * time. A connection may therefore execute several such commands before it checks whether to
-   * yield to the event loop.
+   * True if the command is a single operation that only reads, or that writes a string. A
+   * connection may execute several such commands before it checks whether to yield to the event
+   * loop.
    */
   readonly isCheap: boolean
   /** True if the command is in the ACL category `dangerous`. */

@@ -74,11 +74,12 @@ export interface CommandRow {
   readonly keys: KeySpec
   /**
    * For commands with a `numkeys` argument: the index of that argument. The keys come directly
-   * after it, and the positions in the field `keys` are ignored.
+   * after it. The positions in the field `keys` are not used to find them, but COMMAND reports
+   * those positions.
    */
   readonly keyCountAt?: number
   /**
-   * True if the first key is a destination, which the command writes but does not read. If
+   * True if the first key is a destination, for which the user needs only write permission. If
    * `keyCountAt` is set, the destination is argument 1, before `numkeys`.
    */
   readonly writesFirst?: true
@@ -107,7 +108,7 @@ export interface CommandRow {
   /** One sentence for COMMAND DOCS and docs/reference/redis-commands.md. */
   readonly summary: string
   /**
-   * The Redis version that introduced the command. For commands that Redis does not have: the
+   * The Redis or Valkey version that introduced the command. For Jackdaw's own commands: the
    * version of Jackdaw.
    */
   readonly since: string
@@ -254,8 +255,8 @@ export interface Call {
   /** Writer for replies that are complete before `run` returns. */
   readonly reply: ReplyWriter
   /**
-   * True if the caller is an atomic script, which cannot wait. If the command defers its reply, the
-   * script gets an error instead.
+   * True if the caller is an atomic script, which cannot wait. If the reply is not finished when
+   * `run` returns, the script gets an error instead, or 0 from PUBLISH and SPUBLISH.
    */
   readonly mustNotWait?: boolean
   /** True if a script has called the command. */

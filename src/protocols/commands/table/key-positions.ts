@@ -13,7 +13,7 @@ const MAX_STREAMS_AT = 17
 
 /**
  * Returns the index of the next key argument after argument `i`, or 0 if there is no further key.
- * To get the first key, pass 0 as `i`. O(1).
+ * To get the first key, pass 0 as `i`. O(1), except for SORT, whose options are searched.
  */
 export function keyAfter(
   { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts, readsStreams }: Keys,

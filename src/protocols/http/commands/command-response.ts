@@ -123,8 +123,9 @@ export class CommandResponse implements ReplySink {
   }
 
   /**
-   * Prepares the encoding of the response, and returns its HTTP status: 400 if a single command or
-   * a transaction has failed, otherwise 200.
+   * Prepares the encoding of the response, and returns its HTTP status. If a single command or a
+   * transaction has failed, the status is 400, or 5xx for a fault of the server. Otherwise it is
+   * 200.
    */
   #begin(): number {
     const { buffer } = this.#replies
@@ -145,8 +146,8 @@ export class CommandResponse implements ReplySink {
     const { connection } = exchange
     connection.heldOutputBytes = this.#replies.length
     // Client memory was reserved only for the RESP form of the replies, and their JSON form is
-    // longer. Add the size of this JSON part to the reservation, so that the connection is not
-    // closed for exceeding its memory limit.
+    // longer. Reserve memory for this JSON part too, so that the connection is not closed for
+    // exceeding its memory limit.
     if (part.length > SMALL_RESULT_BYTES) connection.room.collected(part.length)
     if (isLast && this.#stream === null) {
       exchange.send(status, JSON_TYPE, part.view())

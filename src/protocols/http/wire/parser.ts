@@ -39,8 +39,9 @@ const { HTTPParser, methods } = process.getBuiltinModule('node:_http_common') as
 }
 
 /**
- * Maximum input for one call of llhttp. The limit bounds the time of a call to about 10 ms, even
- * for a body of tiny chunks, each of which costs a callback.
+ * Maximum input for one call of llhttp, except within a body that has a `Content-Length`. The limit
+ * bounds the time of a call to about 10 ms, even for a body of tiny chunks, each of which costs a
+ * callback.
  */
 const MAX_PIECE_BYTES = 16 * 1024
 /**

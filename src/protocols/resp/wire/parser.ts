@@ -82,8 +82,8 @@ export class Parser {
   /** Error reply if the command that `next` found is over a limit. `args` is empty then. */
   refusal: string | null = null
   /**
-   * The number of commands read so far. While it does not change, the parser is still reading the
-   * same command.
+   * The number of commands read so far, where a whole batch counts as one. While the number does
+   * not change, the parser is still reading the same command.
    */
   ended = 0
   readonly #limits: ParserLimits
@@ -462,7 +462,7 @@ export class Parser {
       const needed = held + length
       let capacity = INITIAL_CARRY_BYTES
       while (capacity < needed) capacity *= 2
-      // Grow the buffer to at least twice its size, so that a long command is copied only a few
+      // The capacity is rounded up to a power of two, so that a long command is copied only a few
       // times. The command's lengths were checked before, so the buffer stays below twice the size
       // limit of a request.
       const grown = allocate(capacity)

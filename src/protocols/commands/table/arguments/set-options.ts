@@ -1,9 +1,9 @@
 /**
- * Options of SET, parsed without allocating. As in Redis, all options are checked before the expiry
- * value.
+ * Options of SET. As in Redis, all options are checked before the expiry value.
  *
- * An option may be repeated, but not combined with a conflicting one. `SET k v EX 10 EX 20` is
- * valid, and the last value applies.
+ * An option must not be combined with a conflicting one. IFEQ, IFVERSION, IFLEASE and TAGS must not
+ * be repeated, and only they allocate during parsing. Other options may be repeated:
+ * `SET k v EX 10 EX 20` is valid, and the last value applies.
  */
 
 import { Condition, ExpiryMode, Flag, type Operation, type Outcome } from '../../../../cache/operation.ts'
@@ -20,7 +20,7 @@ import { tagArguments } from './tag-arguments.ts'
 const OPTIONS_AT = 3
 /**
  * The maximum length of a version argument. A version contains the name of a member, which has at
- * most 253 characters.
+ * most 128 characters.
  */
 const MAX_VERSION_BYTES = 300
 const INVALID_VERSION = 'ERR the version must come from GETENTRY'

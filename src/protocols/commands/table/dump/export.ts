@@ -1,10 +1,10 @@
 /**
  * EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page.
  *
- * A page is a copy of the entries of one or more whole slots, so it may be too large for one reply.
- * This member then keeps the unsent rest of the page, and returns a cursor with which the client
- * fetches that rest. So a value of any size is exported as it was at one moment, and is encoded in
- * short steps.
+ * A page is a copy of the entries of one or more whole slots, or of a part of a large slot. It may
+ * be too large for one reply. This member then keeps the unsent rest of the page, and returns a
+ * cursor with which the client fetches that rest. So a value of any size is exported as it was at
+ * one moment, and is encoded in short steps.
  */
 import { randomUUID } from 'node:crypto'
 import type { SlotPage } from '../../../../cache/cache.ts'

@@ -23,8 +23,8 @@ const MAX_KEYS_BYTES = 16 * 1024 * 1024
 const TOO_MANY_KEYS = 'ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page'
 
 /**
- * RANDOMKEY draws at most this many random keys to find one that the user may read. After that, it
- * falls back to a search.
+ * If the user may not read a random key, RANDOMKEY draws at most this many further keys. After
+ * that, it falls back to a search.
  */
 const MAX_DRAWS = 20
 
@@ -166,8 +166,8 @@ function runDbsize(call: Call): void {
 }
 
 /**
- * RANDOMKEY. If `MAX_DRAWS` draws find no key that the user may read, it returns the first readable
- * key instead.
+ * RANDOMKEY. If the first draw and `MAX_DRAWS` more find no key that the user may read, it returns
+ * the first readable key instead.
  */
 function runRandomKey(call: Call): void {
   const later = call.later()

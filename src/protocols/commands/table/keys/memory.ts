@@ -7,8 +7,8 @@ import type { Call, CommandRow } from '../command.ts'
 import { MEMORY_USAGE } from './object.ts'
 
 /**
- * A member counts as full when it uses this share of its memory limit. It then evicts entries or
- * rejects writes.
+ * MEMORY DOCTOR reports a member as full above this share of its memory limit. The share is below
+ * 1, because the store keeps some memory free and so evicts or rejects writes before the limit.
  */
 const FULL_SHARE = 0.95
 /** MEMORY DOCTOR reports client memory above this share of the memory limit. */
