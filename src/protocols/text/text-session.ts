@@ -133,6 +133,8 @@ export class TextSession implements MemoryClient, Requester {
   #lastReadFull = false
   #scan: Scan | null = null
   #listed = 0
+  /** True while `KEYS` waits for the client to read, and has not requested its next page. */
+  #isListingPaused = false
   readonly #account: ClientAccount
   /** Reserves client memory for the current response if that response is large. */
   readonly #room: Room
@@ -506,6 +508,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   #nextPage(): void {
+    this.#isListingPaused = false
     this.#scan?.next((error, page) => {
       if (this.#scan === null) return
       if (error !== null) this.#failListing(error)
@@ -531,7 +534,8 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     this.#flush()
-    if (this.#hasBackpressure) this.#updateReading()
+    this.#isListingPaused = this.#hasBackpressure
+    if (this.#isListingPaused) this.#updateReading()
     else this.#context.clock.soon(this.#barrier.around(() => this.#nextPage()))
   }
 
@@ -628,7 +632,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#hasBackpressure = false
     if (this.#scan !== null) {
       this.#updateReading()
-      this.#nextPage()
+      if (this.#isListingPaused) this.#nextPage()
     } else if (!this.#stopped) {
       this.#work()
     }

@@ -135,6 +135,29 @@ test('KEYS pauses while its client does not read, and ends with the connection',
     await until(() => cache.openScans === 0)
   }))
 
+test('KEYS requests one page at a time, also if its client catches up while a page is on its way', () =>
+  withServer({}, async ({ client, cache, server }) => {
+    cache.put('big', Buffer.alloc(50_000, 'x'))
+    const slow = client()
+    slow.socket.pause()
+    const held: (() => void)[] = []
+    const scan = cache.scan.bind(cache)
+    cache.scan = (query) => {
+      const { next, close } = scan(query)
+      const nextUnlessBehind: typeof next = (done) =>
+        setImmediate(() => (held.length > 0 || server.outputBytes >= 256 * 1024 ? held.push(() => next(done)) : next(done)))
+      return { next: nextUnlessBehind, close }
+    }
+    slow.send('GET big\nKEYS\n'.repeat(1000))
+    await until(() => held.length > 0)
+    slow.socket.resume()
+    await until(() => server.outputBytes === 0)
+    const requested = await steady(() => held.length)
+    slow.socket.destroy()
+    for (const answer of held.splice(0)) answer()
+    assert.is(requested, 1)
+  }))
+
 test('a client that sends more than its limit and reads nothing is disconnected and counted', () => {
   const memory = clientMemory({ connectionBytes: 512 * 1024 })
   return withServer({ clientMemory: memory }, async ({ client, cache, server }) => {
