@@ -86,7 +86,9 @@ export function scanItems(call: Call): null {
   const count = args.integer()
   const pattern = args.hasMore ? args.bytes() : null
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
-    if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd)) return
+    // An item can be much longer than a key, so the limit of the matcher grows with its length.
+    const extraSteps = 4 * (keyEnd - keyStart)
+    if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)) return
     results.raw(
       buffer,
       (parts & ItemPart.Keys) === 0 ? keyEnd : at,

@@ -4,10 +4,10 @@
  *
  * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
  * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
- * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited to 65,536; a match
- * that needs more fails. Each byte that a `*` consumes costs a step, so even `*` does not match a
- * text of 64 KiB. On a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking.
- * Callers limit the length of patterns.
+ * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited, and a match that
+ * needs more fails. Each byte that a `*` consumes costs a step, unless the `*` ends the pattern. On
+ * a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking. Callers limit the
+ * length of patterns.
  */
 import type { Bytes } from './bytes.ts'
 
@@ -23,8 +23,8 @@ const BACKSLASH = 0x5c
 const DASH = 0x2d
 
 /**
- * Whether the pattern matches all of `text[start, end)` within `MAX_STEPS`. O(pattern x text).
- * Allocates nothing.
+ * Whether the pattern matches all of `text[start, end)` within `MAX_STEPS` + `extraSteps`.
+ * O(pattern x text). Allocates nothing.
  */
 export function matchesGlob(
   pattern: Bytes,
@@ -32,15 +32,17 @@ export function matchesGlob(
   start: number = 0,
   end: number = text.length,
   ignoreCase: boolean = false,
+  extraSteps: number = 0,
 ): boolean {
   let p = 0
   let t = start
   let starAt = -1
   let retryAt = 0
-  for (let steps = 0; steps < MAX_STEPS; ) {
+  for (let steps = 0; steps < MAX_STEPS + extraSteps; ) {
     const from = p
     if (p < pattern.length && pattern[p] === STAR) {
       starAt = p++
+      if (p === pattern.length) return true
       retryAt = t
       continue
     }

@@ -80,6 +80,13 @@ test('a match that takes more than 65,536 steps counts as none', () => {
   assert.ok(reads <= 65_536, `${reads} reads`)
 })
 
+test('a long text matches a final star, and other stars with extra steps', () => {
+  const text = Buffer.from(`${'a'.repeat(70_000)}b`)
+  assert.ok(matchesGlob(Buffer.from('a*'), text))
+  assert.not(matchesGlob(Buffer.from('*b'), text))
+  assert.ok(matchesGlob(Buffer.from('*b'), text, 0, text.length, false, text.length))
+})
+
 test('bytes above 127 and zero bytes are bytes like others', () => {
   assert.ok(matchesGlob(Buffer.from([0x00, 0x2a, 0xff]), Buffer.from([0x00, 0x80, 0x81, 0xff])))
 })
