@@ -110,7 +110,7 @@ function addElements(call: Call): ErrorCode | null {
     const exists = !isAppended && findElement(collection, buffer, start, end)
     const former = exists ? doubleAt(collection.buffer, scores.keyEnd) : 0
     if ((options & AddOption.Increment) !== 0) {
-      if (exists) score += former
+      if (exists && (options & AddOption.IfNew) === 0) score += former
       if (Number.isNaN(score)) return 'SCORE_NOT_A_NUMBER'
       if (isRefused(options, exists, former, score)) call.addNull()
       else writeDouble(results, score)

@@ -19,6 +19,8 @@ ZADD z LT CH 1 a 10 b 1 y
 ZADD z XX GT CH 100 a 100 new
 ZADD z INCR 5 a
 ZADD z NX INCR 5 a
+ZADD infinite inf a
+ZADD infinite NX INCR -inf a
 ZADD z XX INCR 5 none
 ZADD z GT INCR -5 a
 ZADD none XX 1 a
