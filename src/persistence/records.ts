@@ -48,7 +48,7 @@ const HEADER_CRC_AT = 12
 /** A batch that reaches this size is written without waiting for more records. */
 export const BATCH_BYTES = 256 * 1024
 
-/** The member that wrote a file. Its `name` is empty if it ran without a cluster. */
+/** The member that wrote a file. */
 export interface Owner {
   readonly clusterId: string
   readonly name: string

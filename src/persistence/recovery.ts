@@ -527,7 +527,7 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   const { clusterId, name, unshardedDatabases = 0 } = found
   if (clusterId !== owner.clusterId)
     throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
-  if (name !== owner.name && name !== '' && owner.name !== '')
+  if (name !== owner.name)
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
     )

@@ -376,15 +376,11 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
 
 async function openPersistence(
   path: string,
-  { clusterId, name, discovery, persistSync, seeds, unshardedDatabases }: Options,
+  { clusterId, name, persistSync, unshardedDatabases }: Options,
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
-  // The data directory is tied to the member's name only if the member belongs to a cluster. A
-  // single member must be able to reopen its directory under another name, because the default name
-  // is the host name, which can change.
-  const isAlone = discovery === 'static' && seeds.length === 0
-  const owner = { clusterId, name: isAlone ? '' : name, unshardedDatabases: databaseBits(unshardedDatabases) }
+  const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases) }
   const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
     (error: Error) => {
       throw 'syscall' in error ? unusable(path, error) : error
