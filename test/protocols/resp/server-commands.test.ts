@@ -48,7 +48,7 @@ test('INFO counts the errors that clients get, also late ones and those of scrip
   const text = await client.readTo('+PONG\r\n')
   assert.match(text, /total_error_replies:4\r\n/)
   assert.match(text, /cmdstat_get:calls=0,.*,rejected_calls=1,failed_calls=0\r\n/)
-  assert.match(text, /cmdstat_incr:.*,rejected_calls=0,failed_calls=1\r\n/)
+  assert.match(text, /cmdstat_incr:calls=1,.*,rejected_calls=0,failed_calls=1\r\n/)
   assert.match(text, /# Errorstats\r\nerrorstat_ERR:count=3\r\nerrorstat_MINE:count=1\r\n/)
   await client.ask('CONFIG RESETSTAT', '+OK\r\n')
   client.send('INFO errorstats\r\nPING\r\n')

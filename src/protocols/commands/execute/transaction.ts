@@ -92,7 +92,7 @@ export interface TransactionOptions {
   readonly severalSlots: boolean
   /** Applies the settings of the connection (ack, no-touch, max-stale) to an operation. */
   readonly adapt: (operation: Operation) => void
-  /** Counts a script, or a command without operations on keys, in the command statistics. */
+  /** Counts a command of the transaction in the command statistics. */
   readonly count: (command: ResolvedCommand) => void
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
@@ -218,8 +218,10 @@ export class TransactionExecutor {
       const { command, args } = queued
       const { action } = command
       const unitCommand = { command, args, database: unit.database, index: this.#end++ }
-      if (isOnKeys(command)) unit.unitCommands.push(unitCommand)
-      else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
+      if (isOnKeys(command)) {
+        this.#options.count(command)
+        unit.unitCommands.push(unitCommand)
+      } else if (action.kind === 'direct' && action.database !== undefined) this.#select(unit, action.database, args)
       else if (action.kind === 'direct' && (action.script ?? action.runLocally) !== undefined) {
         this.#addScript(unit, unitCommand, action.script ?? asScript(command), next)
         return
