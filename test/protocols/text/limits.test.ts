@@ -145,7 +145,9 @@ test('KEYS requests one page at a time, also if its client catches up while a pa
     cache.scan = (query) => {
       const { next, close } = scan(query)
       const nextUnlessBehind: typeof next = (done) =>
-        setImmediate(() => (held.length > 0 || server.outputBytes >= 256 * 1024 ? held.push(() => next(done)) : next(done)))
+        setImmediate(() =>
+          held.length > 0 || server.outputBytes >= 256 * 1024 ? held.push(() => next(done)) : next(done),
+        )
       return { next: nextUnlessBehind, close }
     }
     slow.send('GET big\nKEYS\n'.repeat(1000))
