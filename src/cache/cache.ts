@@ -159,7 +159,10 @@ export interface ScanPage {
  * returned exactly once, also while slots move.
  */
 export interface Scan {
-  /** Passes the next page to `done`. Must not be called again before `done` was called. */
+  /**
+   * Passes the next page to `done`. Must not be called again before `done` was called. The first
+   * page has no large values, and may be empty, so it needs no reserved response memory.
+   */
   next(done: Done<ScanPage>): void
   /** Ends the scan. A call of `next` that is in progress never calls back. */
   close(): void
@@ -353,10 +356,10 @@ export interface Cache {
   execute(operation: Operation, done: Done<Outcome>): void
 
   /**
-   * For pipelining: whether `execute`, if called now, would execute this operation after the
-   * caller's unanswered operations on the same slot. Before asking, the caller copies the `batch`
-   * field of the latest unanswered operation into this one. If the result is false, the caller must
-   * first wait for the outstanding responses.
+   * Whether a pipelined operation can be started now without overtaking the caller's unanswered
+   * operations on the same slot. If not, the caller must wait for their responses. To tell where
+   * the latest of them is, the caller first sets `operation.batch` to the `batch` of that
+   * operation.
    */
   keepsOrder(operation: Operation): boolean
 

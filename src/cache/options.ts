@@ -179,6 +179,12 @@ export const SEARCH_STEPS = 2000
 export const MAX_PART_ENTRIES = 512
 export const MAX_PART_BYTES = 256 * 1024
 /**
+ * The most that one member contributes to the first page of an ordered scan with values. Unlike on
+ * later pages, not even the last entry may exceed it. Higher: concurrent scans take more memory
+ * that is not reserved. Lower: more scans need a second page, and must reserve memory for it.
+ */
+export const MAX_FIRST_PART_BYTES = 16 * 1024
+/**
  * A page of a cursor scan ends after `MAX_LOOKED_AT` examined entries, even if few of them were
  * returned, or once it has `MAX_PAGE_BYTES`. Tombstones and expired entries count as examined,
  * because they take as long as live entries.

@@ -126,6 +126,28 @@ test('bodies with more pairs than the budget holds wait for the overdraft, and a
   }
 })
 
+test('a list of a few small pairs is served while large responses wait for memory', async () => {
+  const memory = patientMemory(4 * MIB)
+  const { cache } = localCache()
+  await new Promise((resolve) => cache.execute(setOf('k', 'v'), (error, _) => resolve(error)))
+  const server = httpServer({ cache, clientMemory: memory })
+  const account = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 })
+  assert.ok(account.newRoom().take(5 * MIB) && account.newRoom().take(4 * MIB - 1))
+  try {
+    const socket = connect(await server.listen('127.0.0.1', 0), '127.0.0.1')
+    let received = ''
+    socket.on('error', () => {})
+    socket.on('data', (piece) => {
+      received += piece
+    })
+    socket.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n')
+    await until(() => received.endsWith('}') || memory.rooms.length > 0, 'the request is served or waits')
+    assert.match(received, '{"k":"v"}')
+  } finally {
+    await server.close(0)
+  }
+})
+
 test('many readers of one large value all get it, over all protocols, within the budget', async () => {
   const memory = patientMemory(16 * MIB)
   const { cache } = localCache({ limits: { maxKeyBytes: 1024, maxValueBytes: VALUE_BYTES } })

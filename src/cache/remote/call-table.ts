@@ -91,11 +91,18 @@ const entryWithoutTags: Layout<Entry> = {
   read: entry.read,
 }
 
+/** The query for one member's part of a page of an ordered scan. */
+export interface PartQuery extends ScanQuery {
+  /** If true, the part ends before the entry that would take it over `MAX_FIRST_PART_BYTES`. */
+  readonly isSmall: boolean
+}
+
 const WITH_VALUES = 1
 const HAS_AFTER = 2
-const scanQuery: Layout<ScanQuery> = {
-  write: (writer, { prefix, suffix, after, values }) => {
-    const flags = (values ? WITH_VALUES : 0) | (after === null ? 0 : HAS_AFTER)
+const IS_SMALL = 4
+const partQuery: Layout<PartQuery> = {
+  write: (writer, { prefix, suffix, after, values, isSmall }) => {
+    const flags = (values ? WITH_VALUES : 0) | (after === null ? 0 : HAS_AFTER) | (isSmall ? IS_SMALL : 0)
     writer.block(prefix).block(suffix).u8(flags)
     if (after !== null) writer.block(after)
   },
@@ -105,6 +112,7 @@ const scanQuery: Layout<ScanQuery> = {
       prefix,
       suffix,
       values: (flags & WITH_VALUES) !== 0,
+      isSmall: (flags & IS_SMALL) !== 0,
       after: (flags & HAS_AFTER) !== 0 ? reader.block() : null,
     }
   },
@@ -117,7 +125,7 @@ const scanQuery: Layout<ScanQuery> = {
  */
 export const SCAN = fanOut(
   CallKind.Scan,
-  scanQuery,
+  partQuery,
   nullable(struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) })),
 )
 

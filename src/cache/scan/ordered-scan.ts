@@ -7,13 +7,13 @@
  * only state between two pages. Keys are therefore returned exactly once, even if slots move.
  */
 
-import { compareBytes } from '../../lib/bytes.ts'
+import { compareBytes, NO_BYTES } from '../../lib/bytes.ts'
 import type { Entry } from '../../model/entry.ts'
 import { INDEX_STEPS } from '../../store/index.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { INDEX_WAIT_MS, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
-import { SCAN } from '../remote/call-table.ts'
+import { INDEX_WAIT_MS, MAX_FIRST_PART_BYTES, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
+import { type PartQuery, SCAN } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 
 /**
@@ -31,7 +31,7 @@ export class OrderedScan {
   /**
    * Asks each member for its part of a page. A member responds `null` while it builds its index.
    */
-  readonly #question: Question<ScanQuery, PartialPage | null>
+  readonly #question: Question<PartQuery, PartialPage | null>
 
   constructor(context: Context, fanOut: FanOut) {
     this.#context = context
@@ -40,11 +40,16 @@ export class OrderedScan {
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
-    const query = { prefix: Buffer.from(prefix), suffix: Buffer.from(suffix), values }
-    let last: Buffer | null = after === null ? null : Buffer.from(after)
+    let query: PartQuery = {
+      prefix: Buffer.from(prefix),
+      suffix: Buffer.from(suffix),
+      after: after === null ? null : Buffer.from(after),
+      values,
+      isSmall: values,
+    }
     let isClosed = false
     const next: Scan['next'] = (done) => {
-      this.#fanOut.ask(this.#question, { ...query, after: last }, (error, parts) => {
+      this.#fanOut.ask(this.#question, query, (error, parts) => {
         if (isClosed) return
         if (error !== null) {
           done(error, null)
@@ -56,8 +61,9 @@ export class OrderedScan {
           return
         }
         const { entries, scannedTo } = merge(pages)
-        last = scannedTo
-        if (entries.length === 0 && scannedTo !== null) next(done)
+        const wasSmall = query.isSmall
+        query = { ...query, after: scannedTo, isSmall: false }
+        if (entries.length === 0 && scannedTo !== null && !wasSmall) next(done)
         else done(null, { entries, done: scannedTo === null })
       })
     }
@@ -71,7 +77,7 @@ export class OrderedScan {
    * Builds this member's part of a page. The work is deferred to a later event-loop turn, because a
    * scan that finds few keys can take long.
    */
-  #respond(query: ScanQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
+  #respond(query: PartQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
     const { clock, hybrid, store } = this.#context
     clock.soon(() => {
       if (store.prepareSearch(query, hybrid.physicalMs(), INDEX_STEPS)) done(this.#page(query))
@@ -81,8 +87,9 @@ export class OrderedScan {
   }
 
   /** Returns this member's part of a page: the next matching entries in its primary slots. */
-  #page({ prefix, suffix, after, values }: ScanQuery): PartialPage {
+  #page({ prefix, suffix, after, values, isSmall }: PartQuery): PartialPage {
     const entries: Entry[] = []
+    const maxBytes = isSmall ? MAX_FIRST_PART_BYTES : Number.POSITIVE_INFINITY
     let bytes = 0
     const scannedTo = this.#context.store.search(
       { prefix, suffix, after },
@@ -90,12 +97,15 @@ export class OrderedScan {
       SEARCH_STEPS,
       (found, slot) => {
         if (!this.#context.ownership.isPrimary(slot)) return true
-        entries.push(found.copy(values))
         bytes += found.bytes
+        if (bytes > maxBytes) return false
+        entries.push(found.copy(values))
         return entries.length < MAX_PART_ENTRIES && bytes < MAX_PART_BYTES
       },
     )
-    return { entries, scannedTo }
+    if (bytes <= maxBytes) return { entries, scannedTo }
+    // The search stopped at an entry that was left out, so the next page must begin before it.
+    return { entries, scannedTo: entries.at(-1)?.keyBytes() ?? Buffer.from(after ?? NO_BYTES) }
   }
 }
 

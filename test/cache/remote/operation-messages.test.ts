@@ -3,9 +3,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ScanQuery } from '../../../src/cache/cache.ts'
 import { AckMode, Condition, ExpiryMode, Op, Operation, type Outcome, Result } from '../../../src/cache/operation.ts'
-import { CURSOR_SCAN, SCAN } from '../../../src/cache/remote/call-table.ts'
+import { CURSOR_SCAN, type PartQuery, SCAN } from '../../../src/cache/remote/call-table.ts'
 import {
   decodeRequest,
   encodeError,
@@ -159,12 +158,13 @@ function codeAndMessage({ code, message }: CacheError): object {
   return { code, message }
 }
 
-const scans: fc.Arbitrary<ScanQuery> = fc.record(
+const scans: fc.Arbitrary<PartQuery> = fc.record(
   {
     prefix: bytes,
     suffix: bytes,
     after: fc.option(bytes),
     values: fc.boolean(),
+    isSmall: fc.boolean(),
   },
   plain,
 )
@@ -349,7 +349,13 @@ test('a message that is truncated at any byte is malformed', () => {
   }
   const told = new ByteWriter()
   writeOutcome(told, outcome)
-  const scan: ScanQuery = { prefix: Buffer.from('p'), suffix: Buffer.from('s'), after: Buffer.from('a'), values: true }
+  const scan: PartQuery = {
+    prefix: Buffer.from('p'),
+    suffix: Buffer.from('s'),
+    after: Buffer.from('a'),
+    values: true,
+    isSmall: false,
+  }
   const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
   const cursorScan = (body: Buffer): unknown => decode(CURSOR_SCAN.request, body)
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [

@@ -212,9 +212,24 @@ test('large values lead to small pages', () => {
   const cluster = new ScanCluster()
   for (const key of names(30)) cluster.put(key, 'v'.repeat(100_000))
   const scan = cluster.scan()
+  assert.equal(cluster.next(scan), { entries: [], done: false }, 'the first page has no large values')
   const page = cluster.next(scan)
   assert.ok(typeof page !== 'string' && page.entries.length <= 3 * 3 && !page.done)
   assert.equal(cluster.scanAll(), names(30))
+})
+
+test('a large value that the first page leaves out is on a later page, wherever it is', () => {
+  const keys = names(7)
+  for (const large of keys) {
+    const cluster = new ScanCluster()
+    for (const key of keys) cluster.put(key, key === large ? 'v'.repeat(100_000) : 'v')
+    const first = cluster.next(cluster.scan())
+    assert.ok(typeof first !== 'string' && first.entries.every(({ bytes }) => bytes < 100) && !first.done)
+    assert.equal(cluster.scanAll(), keys)
+    assert.equal(cluster.scanAll({ prefix: Buffer.from(large) }), [large])
+    assert.equal(cluster.scanAll({ suffix: Buffer.from(large.slice(-2)) }), [large])
+    assert.equal(cluster.scanAll({ after: Buffer.from(keys[2] as string) }), keys.slice(3))
+  }
 })
 
 for (let seed = 1; seed <= 8; seed++) {
@@ -251,7 +266,7 @@ test('a scan with few matches searches in time slices', () => {
   const orderedScan = new OrderedScan(context, new FanOut(context))
   const answers: string[] = []
   orderedScan
-    .scan(ALL)
+    .scan({ ...ALL, values: false })
     .next((error, page) => answers.push(error?.code ?? `${page?.entries.length} entries, done ${page?.done}`))
   assert.ok(searches <= 1, `${searches} in the first turn`)
   let searchesOfOthersTurn = 0
