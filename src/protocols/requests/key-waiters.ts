@@ -122,11 +122,11 @@ export class KeyWaiters implements ChangeListener {
     if (queue !== undefined && (mayHelp || queue.consumers > 0)) this.#notify(queue)
   }
 
-  /**
-   * Does nothing, because an invalidation only removes entries. Unlike a deletion, it does not
-   * cause a retry of the requests of a consumer group.
-   */
-  invalidated(): void {}
+  /** Retries the requests of consumer groups, which fail once their stream is gone. O(keys). */
+  invalidated(prefix: string, database: number): void {
+    const start = nameOf(prefix, database)
+    for (const [name, queue] of this.#queues) if (queue.consumers > 0 && name.startsWith(start)) this.#notify(queue)
+  }
 
   reset(): void {
     for (const queue of this.#queues.values()) this.#notify(queue)

@@ -115,4 +115,23 @@ test('an attempt that is in progress when its request is ended can still succeed
   assert.is(await ended, true)
 })
 
+test('an invalidation of its stream wakes a consumer, and other invalidations do not', async () => {
+  const { waiters } = new Workers()
+  let attempts = 0
+  const attempt = async (): Promise<Attempt> => {
+    attempts++
+    return 'nothing'
+  }
+  waiters.wait({ database: 0, keys: [KEY], group: 'g', attempt })
+  await settled()
+  attempts = 0
+  waiters.invalidated('other', 0)
+  waiters.invalidated('que', 1)
+  await settled()
+  assert.is(attempts, 0)
+  waiters.invalidated('que', 0)
+  await settled()
+  assert.is(attempts, 1)
+})
+
 test.run()
