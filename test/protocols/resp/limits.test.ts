@@ -185,6 +185,15 @@ test('a transaction with too many keys is refused before memory is allocated', a
   await client.ask(`CONFIG GET${' c'.repeat(257)}`, '-ERR too many patterns: the limit is 256\r\n')
 })
 
+test('a transaction takes a command with as many arguments as is allowed outside', async () => {
+  const client = await (await start()).client()
+  const words = ['SADD', 's', ...Array.from({ length: 20_000 }, (_, i) => `m${i}`)]
+  await client.ask('MULTI', '+OK\r\n')
+  client.send(bulks(...words))
+  await client.expect('+QUEUED\r\n')
+  await client.ask('EXEC', '*1\r\n:20000\r\n')
+})
+
 test('the arguments of single commands are limited', async () => {
   const client = await (await start()).client()
   const long = 'n'.repeat(1025)

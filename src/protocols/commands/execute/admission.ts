@@ -12,9 +12,8 @@ import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../table/permissions.ts'
 
 /**
- * The maximum number of arguments of a command. Commands with one operation for each key, such as
- * MGET, are limited by their memory instead. A command with a single operation, such as SADD, is
- * checked only when it is queued after MULTI.
+ * The maximum number of arguments of a command. Commands with a single operation, such as SADD, and
+ * those with one for each key, such as MGET, are limited by their memory instead.
  */
 const MAX_DIRECT_ARGUMENTS = 16_384
 
@@ -59,10 +58,7 @@ function checkPermission(session: Session, command: ResolvedCommand, args: Argum
   throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
 }
 
-/**
- * Throws if a command has too many arguments. Commands with one operation for each key, such as
- * MGET, have other limits.
- */
+/** Throws if a command has more than `MAX_DIRECT_ARGUMENTS`. */
 export function checkArgumentCount(args: Arguments): void {
   if (args.count > MAX_DIRECT_ARGUMENTS)
     throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)

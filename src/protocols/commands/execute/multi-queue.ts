@@ -13,6 +13,10 @@ import type { Queued } from './transaction.ts'
 
 /** Memory that a queued command uses in addition to its arguments. */
 const QUEUED_OVERHEAD_BYTES = 480
+/**
+ * Memory for the position of one argument: two 32-bit offsets, in an array that grows by doubling.
+ */
+const ARGUMENT_OVERHEAD_BYTES = 16
 
 /** The commands that are executed immediately instead of being queued, even after MULTI. */
 export const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
@@ -59,10 +63,11 @@ export class MultiQueue {
     if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasRoom) {
       throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }
-    const operations = command.action.kind === 'many' ? args.count - 1 : 0
-    if (command.action.kind !== 'many') checkArgumentCount(args)
+    const { kind } = command.action
+    if (kind !== 'one' && kind !== 'many') checkArgumentCount(args)
     const copy = args.copyAll()
-    this.#bytes += copy.buffer.length + QUEUED_OVERHEAD_BYTES + operations * OPERATION_OVERHEAD_BYTES
+    const bytesPerArgument = kind === 'many' ? OPERATION_OVERHEAD_BYTES : ARGUMENT_OVERHEAD_BYTES
+    this.#bytes += copy.buffer.length + QUEUED_OVERHEAD_BYTES + (args.count - 1) * bytesPerArgument
     if (this.#bytes > this.#maxBytes) {
       throw new ReplyError(`ERR the transaction is over the limit of ${this.#maxBytes} bytes`)
     }
