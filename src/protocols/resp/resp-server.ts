@@ -237,7 +237,6 @@ export class RespServer {
       atomic: this.#atomic,
       logger: options.logger,
       session: (user) => scriptSession(this.#context.server, options.cache, user),
-      maxReplyBytes: options.clientMemory.maxResponseBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)

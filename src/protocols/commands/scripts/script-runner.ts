@@ -63,8 +63,6 @@ export interface ScriptRunnerOptions {
    * name of the user who called the script.
    */
   readonly session: (user: string) => Session
-  /** The size limit, in bytes, for the reply to each command that a script calls. */
-  readonly maxReplyBytes: number
 }
 
 /** The state of a script that runs atomically, and its access to the keys. */
@@ -520,7 +518,7 @@ export class ScriptRunner implements Scripts {
     reply: CommandReply,
     done: (reply: Buffer) => void,
   ): void {
-    const { logger, table, maxReplyBytes } = this.#options
+    const { engine, logger, table } = this.#options
     const { cache } = session
     const { writer } = reply
     const replied = (bytes: Buffer): void => {
@@ -571,10 +569,10 @@ export class ScriptRunner implements Scripts {
             operation.maxStaleMs = 0
             if (!command.writes) return
             scriptWriter?.adopt(operation)
-            operation.maxResultBytes = this.#options.engine.maxReplyBytes
+            operation.maxResultBytes = engine.maxReplyBytes
           },
           gone: () => false,
-          maxReplyBytes,
+          maxReplyBytes: engine.maxReplyBytes,
           atomic: this.#options.atomic,
           count: () => {},
           runDirect: () => {},

@@ -101,7 +101,6 @@ export class Scripts {
       atomic: new AtomicCommands(this.#table, SILENT),
       logger: SILENT,
       session,
-      maxReplyBytes: 2 ** 20,
     })
     this.#members.set(instance, { runner, session })
   }
