@@ -11,6 +11,12 @@ import { scanElements } from './score-index.ts'
 import type { Sequence } from './sequence.ts'
 
 /**
+ * An item can be much longer than a key, so `MATCH` may take this many more steps for each byte of
+ * it. A `*` needs one step for each byte that it skips, and the rest allows for partial matches.
+ */
+const MATCH_STEPS_PER_BYTE = 4
+
+/**
  * Flags that select which parts of each item a command returns. For a set or a sorted set, the key
  * of an item is the element. For a sorted set, the value is the score.
  */
@@ -86,8 +92,7 @@ export function scanItems(call: Call): null {
   const count = args.integer()
   const pattern = args.hasMore ? args.bytes() : null
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
-    // An item can be much longer than a key, so the limit of the matcher grows with its length.
-    const extraSteps = 4 * (keyEnd - keyStart)
+    const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
     if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)) return
     results.raw(
       buffer,
