@@ -43,10 +43,10 @@ const FULL_BYTES = MAX_COLLECTION_BYTES - 512 * 1024
 /** Up to this size, a collection is small: it has no directory, and each change copies it. */
 const SMALL_BYTES = 1024
 /**
- * The compact small format is searched linearly, which stays fast if a collection has few items. So
- * if the items are at least `itemBytes` long on average, a collection keeps that format up to a
- * size of `smallBytes`. A sorted set keeps it up to `smallSortedSetBytes`, about as long as in
- * Redis, because the large format adds an index that takes much memory.
+ * Higher limits than `SMALL_BYTES` for a collection whose items have at least `itemBytes` on
+ * average. Such a collection has few items for its size, so the linear search of the small format
+ * stays fast up to `smallBytes`. For a sorted set the limit is `smallSortedSetBytes`, close to that
+ * of Redis, because its large format adds an index that takes much memory.
  */
 const LONG_ITEMS = { itemBytes: 56, smallBytes: 4096, smallSortedSetBytes: 10 * 1024 } as const
 

@@ -23,7 +23,10 @@ export const PREFIX_BYTES = 2
  */
 export const LEASES = 16
 export const LEASE_PREFIX_BYTES = 3
-/** A key that sorts above the stored keys of all other databases, and below those of database 0. */
+/**
+ * The stored keys of database 0 sort after those of all other databases. This key lies between the
+ * two ranges, so a scan of database 0 can start after it.
+ */
 export const BELOW_DATABASE_0: Buffer = Buffer.of(0, ESCAPED - 1)
 
 /** Returns the stored key for a client's key: `key` itself if it needs no database prefix. */

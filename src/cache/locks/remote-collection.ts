@@ -182,8 +182,8 @@ export class RemoteCommands extends CommandRunner {
   lacksMemory = false
   /**
    * The commands with a random choice (such as SPOP) that ran on locally held collections, in
-   * order. Each command includes its random number. They are kept so that the next execution of the
-   * transaction makes the same choices.
+   * order. Each command includes its random number. They are kept so that the transaction makes the
+   * same choices if it has to be executed again.
    */
   readonly #random: Buffer[] = []
   #randomCount = 0

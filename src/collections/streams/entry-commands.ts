@@ -1,10 +1,10 @@
 /**
- * Commands on the entries of streams. In the results of a command, an entry is two strings: its ID,
- * and its fields and their values as strings. An ID has 16 bytes: milliseconds and a sequence
- * number, both big-endian, so the order of the bytes is that of the entries.
+ * Commands on the entries of streams. In the results of a command, an entry is two strings. The
+ * first is its ID, and the second packs all its fields and values. An ID has 16 bytes: milliseconds
+ * and a sequence number, both big-endian, so the order of the bytes is that of the entries.
  *
- * A command that trims the stream has three arguments for that: a `TrimBy`, a maximum length or a
- * minimum ID, and the most entries to remove.
+ * A command that trims the stream has three arguments for that: a `TrimBy`, the threshold (a
+ * maximum length or a minimum ID), and the most entries to remove.
  */
 import { MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'

@@ -124,10 +124,9 @@ export class AckWaiters {
   }
 
   /**
-   * Returns how far back the replicas have every write of these slots, in ms. For each slot, the
-   * replicas' time spans are sorted, longest first. Element `i` of the result is the smallest
-   * element `i` among all slots. The replicas in `behind` are left out, because they have not
-   * acknowledged the latest writes.
+   * Returns a list of times in ms, longest first. Element `i` says that each of the slots has at
+   * least `i + 1` replicas with all writes of that many past ms. The replicas in `behind` do not
+   * count, because they have not acknowledged the latest writes.
    */
   #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
     let shortest: number[] | null = null
