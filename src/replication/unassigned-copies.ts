@@ -18,7 +18,7 @@ import type { SlotStreams } from './stream/slot-streams.ts'
 
 export interface UnassignedCopyParts {
   readonly streams: SlotStreams
-  readonly replicas: Pick<Replicas, 'inSyncForMs'>
+  readonly replicas: Pick<Replicas, 'isFullyReplicated'>
   readonly ackWaiters: Pick<AckWaiters, 'spans'>
   /**
    * Whether this member may use its copy to take the slot over, and must therefore keep the copy.
@@ -80,7 +80,8 @@ export class UnassignedCopies {
     const nowMs = this.#context.clock.now()
     const deletable = new SlotSet()
     for (const slot of slots) {
-      if (this.#context.table.isPrimary(slot) && this.#parts.replicas.inSyncForMs(slot, nowMs) >= 0) deletable.add(slot)
+      if (this.#context.table.isPrimary(slot) && this.#parts.replicas.isFullyReplicated(slot, nowMs))
+        deletable.add(slot)
     }
     const wanted = this.#context.view().copyCount - 1
     this.#parts.ackWaiters.spans([...deletable], wanted, IN_SYNC_SPAN_MS, IN_SYNC_BEFORE_DELETE_MS, (spansMs) => {

@@ -1,9 +1,9 @@
-/** A member returns from an isolation before it has taken over any slot. */
+/** A member returns from an isolation during which it was declared dead. */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry } from '../../src/model/entry.ts'
-import { slotOf } from '../../src/model/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { cluster, type Instance, set } from '../support/cluster.ts'
 import { isBelieved } from './chaos/timeline.ts'
 
@@ -32,6 +32,30 @@ test('a copy that has missed writes is not in sync when its member meets the pri
     run.clock.advance(1)
     const { replication, store } = alone.node.internals
     assert.ok(!replication.isInSync(slot) || store.peek(key, 0, key.length, new Entry()), `seed ${seed}`)
+    run.close()
+  }
+})
+
+test('the replicas that stood in for a member are released, however quickly it is in sync again', () => {
+  // The returns are spread over a second, because primaries review their replicas once a second.
+  for (let offsetMs = 0; offsetMs < 1000; offsetMs += 250) {
+    const run = cluster({ nodes: 3, seed: 1, replicas: 1 })
+    run.startAll()
+    run.untilAgreed()
+    run.clock.advance(6000)
+    const members = [...run.instances.values()]
+    const alone = run.instance('jackdaw-1')
+    for (const { host } of members) {
+      run.network.cut(alone.host, host)
+      run.network.cut(host, alone.host)
+    }
+    run.clock.advance(45_000 + offsetMs)
+    run.network.joinAll()
+    run.clock.advance(30_000)
+    const stats = members.map(({ node }) => node.stats().replication)
+    const copies = stats.reduce((sum, { inSyncSlots }) => sum + inSyncSlots, 0)
+    const outOfSync = stats.reduce((sum, { replicaSlotsOutOfSync }) => sum + replicaSlotsOutOfSync, 0)
+    assert.equal({ copies, outOfSync }, { copies: 2 * SLOT_COUNT, outOfSync: 0 }, `offset ${offsetMs} ms`)
     run.close()
   }
 })

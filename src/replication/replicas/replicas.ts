@@ -19,7 +19,7 @@ import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { forEachRange, type RangeEnd, sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
+import { forEachRange, type RangeEnd, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
@@ -54,11 +54,6 @@ export class Replicas {
   readonly #snapshots = new Map<ReplicationSender, Snapshots>()
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
-  /**
-   * By slot: since when all replicas that are assigned to the slot have been in sync, in monotonic
-   * ms. The value is -1 while any of them is out of sync.
-   */
-  readonly #inSyncSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /** Live members that this member cannot stream to. */
   #unreachable: ReadonlySet<string> = new Set()
   #dirty = true
@@ -296,18 +291,12 @@ export class Replicas {
     return end
   }
 
-  /**
-   * For how long all assigned replicas of the slot have been in sync, in ms. -1 while one of them
-   * is out of sync or silent.
-   */
-  inSyncForMs(slot: number, nowMs: number): number {
-    const since = this.#inSyncSinceMs[slot] as number
-    const self = this.#context.self().name
-    const assigned = this.#context.view().assignedMembers(slot)
-    return since < 0 ||
-      !assigned.every((name) => name === self || this.#senders.get(name)?.inSync(slot, nowMs) === true)
-      ? -1
-      : nowMs - since
+  /** Whether the slot has all its assigned replicas, and they are in sync and respond. */
+  isFullyReplicated(slot: number, nowMs: number): boolean {
+    const { self, view } = this.#context
+    const isInSync = (name: string): boolean =>
+      name === self().name || this.#senders.get(name)?.inSync(slot, nowMs) === true
+    return this.#assignedInSync(slot) && view().assignedMembers(slot).every(isInSync)
   }
 
   /**
@@ -343,7 +332,6 @@ export class Replicas {
   release(slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.stopReplicating(slot)
     this.#bySlot[slot] = NOBODY
-    this.#inSyncSinceMs[slot] = -1
   }
 
   /**
@@ -376,23 +364,13 @@ export class Replicas {
   }
 
   /**
-   * Finds unreachable members and slots whose replicas are all in sync, and removes temporary
-   * replicas that are no longer needed. O(slots).
+   * Finds unreachable members, and replicas that are no longer needed because the assigned ones are
+   * in sync. The next `tick` replaces or removes them. O(slots).
    */
   review(nowMs: number): void {
     this.#findUnreachable(nowMs)
-    this.#findInSync(nowMs)
-  }
-
-  #findInSync(nowMs: number): void {
-    const sinceMs = this.#inSyncSinceMs
-    const endOf: RangeEnd = (from, to) => sameNumberUntil(sinceMs, from, this.rangeEnd(from, to))
-    forEachRange(this.#context.table.primarySet(), endOf, (from, to) => {
-      if (!this.#assignedInSync(from)) sinceMs.fill(-1, from, to)
-      else if (sinceMs[from] === -1) {
-        sinceMs.fill(nowMs, from, to)
-        this.#dirty = true
-      }
+    forEachRange(this.#context.table.primarySet(), this.rangeEnd, (slot) => {
+      if (this.of(slot) !== this.#assignments.of(slot).replicas && this.#assignedInSync(slot)) this.#dirty = true
     })
   }
 
@@ -416,7 +394,6 @@ export class Replicas {
     for (const sender of this.#senders.values()) {
       if (!sender.noteSilence(nowMs)) continue
       this.#assignments.sendersChanged()
-      this.#findInSync(nowMs)
       this.#dirty = true
     }
   }

@@ -66,6 +66,8 @@ const CONVERGE_MS = 90_000
 const MOVES_MS = 400_000
 /** `QUORUM_TERM_AFTER_MS` and a margin. */
 const QUORUM_TERMS_MS = 15_000
+/** Time for a primary to release the replicas that stood in for others. */
+const RELEASE_MS = 15_000
 
 /** Runs one seed. Violations and failed assertions are part of the outcome and are not thrown. */
 export function chaos(seed: number, options: RunOptions = {}): Outcome {
@@ -240,6 +242,9 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
         `${minoritySlots(run.instances.values())} slots have minority terms ${QUORUM_TERMS_MS} ms after all agreed`,
       )
     }
+    const surplus = (): number => surplusReplicas(run.instances.values(), plan.replicas)
+    if (!within(RELEASE_MS, () => surplus() <= 0, 250))
+      verdict.broken('surplus replicas are released', `${surplus()} are left ${RELEASE_MS} ms after all agreed`)
   } else {
     const why =
       run.disagreement() ??
@@ -280,6 +285,16 @@ function minoritySlots(instances: Instances): number {
       if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
   }
   return count
+}
+
+/** Counts the copies of all slots that are kept up to date, beyond the configured number. */
+function surplusReplicas(instances: Instances, replicas: number): number {
+  let copies = 0
+  for (const { node } of instances) {
+    const { inSyncSlots, replicaSlotsOutOfSync } = node.stats().replication
+    copies += inSyncSlots + replicaSlotsOutOfSync
+  }
+  return copies - (replicas + 1) * SLOT_COUNT
 }
 
 /** Each running member must see all others as alive, with their present generation. */

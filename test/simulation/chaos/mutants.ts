@@ -135,7 +135,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/unassigned-copies.ts',
-        find: 'this.#parts.replicas.inSyncForMs(slot, nowMs) >= 0',
+        find: 'this.#parts.replicas.isFullyReplicated(slot, nowMs)',
         replace: 'nowMs >= 0',
       },
       { file: 'replication/replicas/replicas.ts', find: '(isLast || !this.#assignedInSync(from))', replace: 'isLast' },

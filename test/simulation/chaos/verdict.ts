@@ -47,6 +47,7 @@ export const INVARIANTS = {
   'near caches are current':
     'no client that tracks or watches its keys keeps an old value for much longer than a second',
   'copies are replaced first': 'a copy is deleted only after all assigned members are in sync',
+  'surplus replicas are released': 'after all faults, no slot keeps more replicas than configured',
   'only primaries evict': 'no member evicts an entry or a tombstone of a slot that it is not the primary of',
   'policies protect entries': 'noeviction evicts no entry, and a volatile policy none without an expiry',
   'stores become full': 'in a full plan, every member evicts before the first fault, or noeviction refuses a write',
