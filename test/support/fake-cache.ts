@@ -3,6 +3,7 @@
  * and return scans in pages of any size. The memory of a returned entry is cleared after the
  * callback, which reveals servers that keep a view of it.
  */
+
 import * as assert from 'node:assert/strict'
 import type {
   Cache,
@@ -26,6 +27,7 @@ import {
   type Outcome,
   operationRow,
 } from '../../src/cache/operation.ts'
+import { MAX_FIRST_PART_BYTES } from '../../src/cache/options.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
@@ -255,6 +257,8 @@ export class FakeCache implements Cache {
     this.scans.push(query)
     const entries = this.#matching(query)
     let page = 0
+    // As in the real cache, the first page has no large values.
+    let startsEmpty = query.values && (entries[0]?.bytes ?? 0) > MAX_FIRST_PART_BYTES
     let open = true
     const end = (): void => {
       if (open) this.openScans--
@@ -269,6 +273,11 @@ export class FakeCache implements Cache {
           if (this.failure !== null || page === this.failingPage) {
             end()
             done(this.failure ?? new CacheError('TRY_AGAIN', 'a member was lost'), null)
+            return
+          }
+          if (startsEmpty) {
+            startsEmpty = false
+            done(null, { entries: [], done: false })
             return
           }
           const from = page++ * this.pageSize
