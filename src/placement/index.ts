@@ -10,6 +10,7 @@ export {
   encodeTerm,
   type History,
   quorumStampMsOf,
+  quorumTermMsOf,
   sameHistory,
   sameTerm,
   type Term,

@@ -5,7 +5,8 @@
  *
  * If two terms compete for a slot, the higher rank wins. Ties go to the term whose history began
  * later, then to the later timestamp, and then to the larger member name. All members therefore
- * prefer the same term.
+ * prefer the same term. As an exception to the ranks, a minority term wins over the quorum terms
+ * that its copy had already seen replaced in a planned transfer.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
@@ -48,6 +49,8 @@ export interface History extends Stamp {
    * 0 if the slot started empty.
    */
   readonly inheritedStampMs: number
+  /** Like `inheritedStampMs`, but the value that `quorumTermMsOf` computes. */
+  readonly inheritedTermMs: number
 }
 
 export interface Term extends Stamp {
@@ -83,7 +86,9 @@ export function compareTerms(a: Term | null, b: Term | null): number {
   if (a === b) return 0
   if (a === null) return -1
   if (b === null) return 1
+  const hasSameOrigin = a.isProvisional === b.isProvisional && quorumStampMsOf(a) === quorumStampMsOf(b)
   return (
+    (hasSameOrigin ? quorumTermMsOf(a) - quorumTermMsOf(b) : 0) ||
     compareRanks(a, b) ||
     compareAges(a, b) ||
     (a.name < b.name ? -1 : a.name > b.name ? 1 : a.generation - b.generation)
@@ -110,6 +115,16 @@ export function compareRanks(a: Term, b: Term): number {
  */
 export function quorumStampMsOf({ hasQuorum, history }: Term): number {
   return hasQuorum ? history.ms : history.inheritedStampMs
+}
+
+/**
+ * Returns the timestamp in ms of the term itself if it has a quorum, and otherwise that of the last
+ * quorum term that its data comes from. Earlier terms of that history were given up in planned
+ * transfers. A member that has missed a transfer must not bring such a term back, because its
+ * primary may no longer have the data.
+ */
+export function quorumTermMsOf({ hasQuorum, history, ms }: Term): number {
+  return hasQuorum ? ms : history.inheritedTermMs
 }
 
 /**
@@ -159,7 +174,7 @@ export function encodeTerm(writer: ByteWriter, term: Term): void {
   encodeStamp(writer, term).u48(term.generation).u8(flags).text(term.name)
   encodeProcess(writer, term.from ?? null)
   encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseStampMs)
-  encodeProcess(writer.u48(history.inheritedStampMs), history.source)
+  encodeProcess(writer.u48(history.inheritedStampMs).u48(history.inheritedTermMs), history.source)
 }
 
 function encodeProcess(writer: ByteWriter, process: Process | null): void {
@@ -177,8 +192,16 @@ export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
   const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
   const [began, founder, fork] = [decodeStamp(reader), reader.text(), decodeStamp(reader)]
-  const [baseStampMs, inheritedStampMs] = [reader.u48(), reader.u48()]
-  const history = { ...began, founder, fork, baseStampMs, inheritedStampMs, source: decodeProcess(reader) }
+  const [baseStampMs, inheritedStampMs, inheritedTermMs] = [reader.u48(), reader.u48(), reader.u48()]
+  const history = {
+    ...began,
+    founder,
+    fork,
+    baseStampMs,
+    inheritedStampMs,
+    inheritedTermMs,
+    source: decodeProcess(reader),
+  }
   const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
   const term: Term = from === null ? own : { ...own, from }

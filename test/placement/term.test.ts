@@ -55,6 +55,15 @@ test('a term that is not provisional wins, then a quorum term, the later stamp a
   }
 })
 
+test('a minority term wins over the terms that were transferred before its own source, and no others', () => {
+  const first = term('a', 5)
+  const source = transferred(first, 'b', 7)
+  const own = term('c', 9, false)
+  const heir = { ...own, history: { ...own.history, inheritedStampMs: 5, inheritedTermMs: source.ms } }
+  const ascending = [first, heir, source, transferred(source, 'a', 8), term('a', 6)]
+  assert.equal(ascending.toReversed().sort(compareTerms), ascending)
+})
+
 test('the order of terms is total', () => {
   fc.assert(
     fc.property(terms, terms, terms, (a, b, c) => {

@@ -188,6 +188,7 @@ function rareMessages(instance: Instance): [number, Buffer][] {
     fork: stamp,
     baseStampMs: stamp.ms,
     inheritedStampMs: 0,
+    inheritedTermMs: 0,
   }
   const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, isProvisional: false, history }
   const conflictingKeys = new ByteWriter()

@@ -4,7 +4,15 @@ import type { Term } from '../../src/placement/index.ts'
 /** A term that begins a history of its own with an empty slot. */
 export function term(name: string, ms: number, hasQuorum: boolean = true, generation: number = 1): Term {
   const stamp = { ms, counter: 0 }
-  const history = { ...stamp, founder: name, source: null, fork: stamp, baseStampMs: stamp.ms, inheritedStampMs: 0 }
+  const history = {
+    ...stamp,
+    founder: name,
+    source: null,
+    fork: stamp,
+    baseStampMs: stamp.ms,
+    inheritedStampMs: 0,
+    inheritedTermMs: 0,
+  }
   return { ...stamp, name, generation, hasQuorum, isProvisional: false, history }
 }
 

@@ -30,7 +30,14 @@ import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
-import { compareAges, compareTerms, quorumStampMsOf, sameHistory, type Term } from '../../placement/index.ts'
+import {
+  compareAges,
+  compareTerms,
+  quorumStampMsOf,
+  quorumTermMsOf,
+  sameHistory,
+  type Term,
+} from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { type Copy, decodeSlotStatus, encodeSlotStatus, encodeTerms, type SlotStatuses } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
@@ -573,9 +580,10 @@ export class Failover {
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
     const [fork, baseStampMs] = [copy?.position, baseStampMsOf(copy, isProvisional)]
     const inheritedStampMs = copy === null ? 0 : quorumStampMsOf(copy.term)
+    const inheritedTermMs = copy === null ? 0 : quorumTermMsOf(copy.term)
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
     const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs, inheritedStampMs]
-    const id = [hasQuorum, isProvisional, ...origin].join(' ')
+    const id = [hasQuorum, isProvisional, ...origin, inheritedTermMs].join(' ')
     const earlier = terms.get(id)
     if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
     const stamp = hybrid.nextAbove(floor)
@@ -586,6 +594,7 @@ export class Failover {
       fork: fork ?? stamp,
       baseStampMs: baseStampMs ?? stamp.ms,
       inheritedStampMs,
+      inheritedTermMs,
     }
     const term = { ...stamp, ...self(), hasQuorum, isProvisional, history }
     terms.set(id, term)

@@ -23,6 +23,11 @@ const RANK_IGNORES_ANCESTRY = {
 }
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
+  'transferred-term-returns': {
+    consequence: 'a term from before a transfer deposes the member that took over from the crashed target',
+    rewrites: [{ file: 'placement/term.ts', find: 'quorumTermMsOf(a) - quorumTermMsOf(b)', replace: '0' }],
+    seed: 32015,
+  },
   'failover-while-leaving': {
     consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
     rewrites: [
