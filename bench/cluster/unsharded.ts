@@ -73,16 +73,22 @@ async function measurePhases(members: NetworkedMembers, keys: number): Promise<s
       members.signal(primary, 'SIGTERM')
       return withScripts(async () => !members.running.includes(primary))
     })
-    await phase('its start from disk, full copy and transfer back', async () => {
+    await phase('its start from disk, and a full copy as a replica', async () => {
       await line.ask('SET', 'missed', VALUE)
       members.start(primary)
-      await withScripts(async () => (await primaryOf(members, other)) === primary)
+      let isSettled = false
+      const settled = members.settled(GIVE_UP_MS).then(() => {
+        isSettled = true
+      })
+      await Promise.all([settled, withScripts(async () => isSettled)])
     })
-    await phase('its crash, failover and a new replica', async () => {
-      members.signal(primary, 'SIGKILL')
-      await members.ended(primary)
-      await withScripts(() => haveAllKeys(members, keys))
-    })
+    const successor = await primaryOf(members, other)
+    const survivor = await lineTo(members, primary)
+    await phase('crash of the new primary, failover and a new replica', async () => {
+      members.signal(successor, 'SIGKILL')
+      await members.ended(successor)
+      await runScripts(survivor, () => haveAllKeys(members, keys))
+    }).finally(() => survivor.close())
   } finally {
     direct.close()
     line.close()
