@@ -582,8 +582,8 @@ export class Failover {
     const inheritedStampMs = copy === null ? 0 : quorumStampMsOf(copy.term)
     const inheritedTermMs = copy === null ? 0 : quorumTermMsOf(copy.term)
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
-    const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs, inheritedStampMs]
-    const id = [hasQuorum, isProvisional, ...origin, inheritedTermMs].join(' ')
+    const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs]
+    const id = [hasQuorum, isProvisional, ...origin, inheritedStampMs, inheritedTermMs].join(' ')
     const earlier = terms.get(id)
     if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
     const stamp = hybrid.nextAbove(floor)
