@@ -5,8 +5,8 @@
  *
  * If two terms compete for a slot, the higher rank wins. Ties go to the term whose history began
  * later, then to the later timestamp, and then to the larger member name. All members therefore
- * prefer the same term. As an exception to the ranks, a minority term wins over the quorum terms
- * that its copy had already seen replaced in a planned transfer.
+ * prefer the same term. There is one exception to the ranks: a minority term whose data comes from
+ * the target of a planned transfer wins over the quorum terms from before that transfer.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
@@ -49,7 +49,10 @@ export interface History extends Stamp {
    * 0 if the slot started empty.
    */
   readonly inheritedStampMs: number
-  /** Like `inheritedStampMs`, but the value that `quorumTermMsOf` computes. */
+  /**
+   * The timestamp in ms of the last quorum term that this history's data comes from, or 0 if there
+   * is none. See `quorumTermMsOf`.
+   */
   readonly inheritedTermMs: number
 }
 

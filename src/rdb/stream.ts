@@ -69,7 +69,6 @@ export interface StreamEnd extends StreamCounters {
  * Callbacks that the reader calls before it allocates memory. They throw if the stream is too
  * large.
  */
-/** Callbacks that count what a stream contains while it is read, and throw if it is too much. */
 export interface StreamLimits {
   readonly allowBytes: (length: number) => void
   /** Called for each item in the listpack of a stream node (a block of entries). */
