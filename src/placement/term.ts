@@ -5,8 +5,7 @@
  *
  * If two terms compete for a slot, the higher rank wins. Ties go to the term whose history began
  * later, then to the later timestamp, and then to the larger member name. All members therefore
- * prefer the same term. There is one exception to the ranks: a minority term whose data comes from
- * the target of a planned transfer wins over the quorum terms from before that transfer.
+ * prefer the same term.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
@@ -89,9 +88,7 @@ export function compareTerms(a: Term | null, b: Term | null): number {
   if (a === b) return 0
   if (a === null) return -1
   if (b === null) return 1
-  const hasSameOrigin = a.isProvisional === b.isProvisional && quorumStampMsOf(a) === quorumStampMsOf(b)
   return (
-    (hasSameOrigin ? quorumTermMsOf(a) - quorumTermMsOf(b) : 0) ||
     compareRanks(a, b) ||
     compareAges(a, b) ||
     (a.name < b.name ? -1 : a.name > b.name ? 1 : a.generation - b.generation)
@@ -100,13 +97,15 @@ export function compareTerms(a: Term | null, b: Term | null): number {
 
 /**
  * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A provisional
- * term ranks below all others. Apart from that, a term taken with a quorum ranks above a term taken
- * in a minority.
+ * term ranks below all others. Apart from that, a quorum term ranks by the start of its history,
+ * and then by its own timestamp. A minority term ranks directly below the last quorum term that its
+ * data comes from, and thus above all quorum terms before that one.
  */
 export function compareRanks(a: Term, b: Term): number {
   return (
     Number(b.isProvisional) - Number(a.isProvisional) ||
     quorumStampMsOf(a) - quorumStampMsOf(b) ||
+    quorumTermMsOf(a) - quorumTermMsOf(b) ||
     Number(a.hasQuorum) - Number(b.hasQuorum)
   )
 }

@@ -30,7 +30,7 @@ import { isAnyUnsharded, UNSHARDED_SLOT } from '../../model/slot.ts'
 import { forEachRange } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
-import { compareRanks, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
+import { sameHistory, sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
@@ -329,9 +329,10 @@ export class OwnershipTransfer {
     const slots = new SlotSet()
     const batchSlots = this.#isPaced ? TRANSFER_BATCH_SLOTS : HURRIED_BATCH_SLOTS
     const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
-    // All slots of a batch get one new term, which inherits the rank and the history of their old
-    // terms. So a batch may only contain slots whose terms have the same rank and history.
-    const isAlike = (a: Term, b: Term): boolean => compareRanks(a, b) === 0 && sameHistory(a, b)
+    // All slots of a batch get one new term, which inherits the flags and the history of their old
+    // terms. So a batch may only contain slots whose terms agree in these.
+    const isAlike = (a: Term, b: Term): boolean =>
+      a.hasQuorum === b.hasQuorum && a.isProvisional === b.isProvisional && sameHistory(a, b)
     let like: Term | undefined
     for (const slot of rest) {
       if (slots.size === most) break

@@ -18,7 +18,7 @@ export type Mutant = {
 
 const RANK_IGNORES_ANCESTRY = {
   file: 'placement/term.ts',
-  find: 'quorumStampMsOf(a) - quorumStampMsOf(b)',
+  find: 'quorumStampMsOf(a) - quorumStampMsOf(b) ||\n    quorumTermMsOf(a) - quorumTermMsOf(b)',
   replace: '0',
 }
 
