@@ -111,11 +111,20 @@ export function compareRanks(a: Term, b: Term): number {
 }
 
 /**
+ * Returns the fields by which a new history inherits the rank of `term`. `null` stands for a slot
+ * that starts empty.
+ */
+export function inheritRank(term: Term | null): Pick<History, 'inheritedStampMs' | 'inheritedTermMs'> {
+  if (term === null) return { inheritedStampMs: 0, inheritedTermMs: 0 }
+  return { inheritedStampMs: quorumStampMsOf(term), inheritedTermMs: quorumTermMsOf(term) }
+}
+
+/**
  * Returns the time by which terms are ranked, in ms of the hybrid logical clock. For a term that
  * was taken with a quorum, this is the time of the failover that began its history. A term without
  * a quorum inherits the value from the copy that its history began with.
  */
-export function quorumStampMsOf({ hasQuorum, history }: Term): number {
+function quorumStampMsOf({ hasQuorum, history }: Term): number {
   return hasQuorum ? history.ms : history.inheritedStampMs
 }
 
@@ -125,7 +134,7 @@ export function quorumStampMsOf({ hasQuorum, history }: Term): number {
  * transfers. A member that has missed a transfer must not bring such a term back, because its
  * primary may no longer have the data.
  */
-export function quorumTermMsOf({ hasQuorum, history, ms }: Term): number {
+function quorumTermMsOf({ hasQuorum, history, ms }: Term): number {
   return hasQuorum ? ms : history.inheritedTermMs
 }
 

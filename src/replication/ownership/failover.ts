@@ -30,14 +30,7 @@ import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
-import {
-  compareAges,
-  compareTerms,
-  quorumStampMsOf,
-  quorumTermMsOf,
-  sameHistory,
-  type Term,
-} from '../../placement/index.ts'
+import { compareAges, compareTerms, inheritRank, sameHistory, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { type Copy, decodeSlotStatus, encodeSlotStatus, encodeTerms, type SlotStatuses } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
@@ -289,8 +282,9 @@ export class Failover {
         const stamp = hybrid.nextAbove(known)
         // Taking the slots back begins a new history of writes, but it keeps the `fork` timestamp
         // of this member's old history. The member that now loses the slots needs that timestamp to
-        // find the writes that only it has.
-        const history = { ...own.history, ...stamp, founder: self().name }
+        // find the writes that only it has. The rank comes from that member's term, because the new
+        // term must win over it.
+        const history = { ...own.history, ...inheritRank(known), ...stamp, founder: self().name }
         this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
       }
     }
@@ -579,8 +573,7 @@ export class Failover {
     const { hybrid, self } = this.#context
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
     const [fork, baseStampMs] = [copy?.position, baseStampMsOf(copy, isProvisional)]
-    const inheritedStampMs = copy === null ? 0 : quorumStampMsOf(copy.term)
-    const inheritedTermMs = copy === null ? 0 : quorumTermMsOf(copy.term)
+    const { inheritedStampMs, inheritedTermMs } = inheritRank(copy?.term ?? null)
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
     const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs]
     const id = [hasQuorum, isProvisional, ...origin, inheritedStampMs, inheritedTermMs].join(' ')

@@ -209,11 +209,18 @@ test('a copy from a volume is served only if it is shown to be current, or all m
 
 test('a slot that is taken back keeps its copy under a higher term', () => {
   const own = term('me', EPOCH_MS - 9000, false)
-  const known = forked(term('third', EPOCH_MS - 5000), own, EPOCH_MS - 6000)
-  const scene = new Scene({ own: copyAt(0, { term: own }), known })
-  scene.failover.takeBack(SlotSet.of([SLOT]))
-  assert.is(scene.after(0), 'its copy')
-  assert.ok(compareTerms(scene.term, known) > 0)
+  const quorum = forked(term('third', EPOCH_MS - 5000), own, EPOCH_MS - 6000)
+  const minority = (rank: Partial<Term['history']>): Term => ({
+    ...quorum,
+    hasQuorum: false,
+    history: { ...quorum.history, ...rank },
+  })
+  for (const known of [quorum, minority({}), minority({ inheritedStampMs: 7 }), minority({ inheritedTermMs: 7 })]) {
+    const scene = new Scene({ own: copyAt(0, { term: own }), known })
+    scene.failover.takeBack(SlotSet.of([SLOT]))
+    assert.is(scene.after(0), 'its copy')
+    assert.ok(compareTerms(scene.term, known) > 0, JSON.stringify(known))
+  }
 })
 
 test('many slots are taken over several turns, under one term and with one line in the log', () => {
