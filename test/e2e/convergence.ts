@@ -7,6 +7,8 @@ import { type Kube, metricOf } from './kube.ts'
 
 const SLOTS = 16_384
 const POLL_MS = 500
+/** The ring gives each member at least this part of an equal share of the slots. */
+const MIN_SHARE = 0.8
 
 interface PodState {
   readonly pod: string
@@ -38,14 +40,22 @@ export function viewsAgree(kube: Kube, members: number, withinMs: number): Promi
 
 /** Also waits until every slot has one primary and all replicas are in sync. */
 export function converged(kube: Kube, members: number, withinMs: number): Promise<number> {
-  return until(kube, withinMs, (all) => {
-    const primaries = all.reduce((sum, one) => sum + (one.primaries ?? 0), 0)
-    return (
-      all.length === members &&
-      primaries === SLOTS &&
-      all.every(({ alive, incomplete }) => alive === members && incomplete === 0)
-    )
-  })
+  return until(kube, withinMs, (all) => hasConverged(all, members))
+}
+
+/** Also waits until members that have just joined have received their share of the slots. */
+export function balanced(kube: Kube, members: number, withinMs: number): Promise<number> {
+  const hasShare = ({ primaries }: PodState): boolean => (primaries ?? 0) >= (MIN_SHARE * SLOTS) / members
+  return until(kube, withinMs, (all) => hasConverged(all, members) && all.every(hasShare))
+}
+
+function hasConverged(all: readonly PodState[], members: number): boolean {
+  const primaries = all.reduce((sum, one) => sum + (one.primaries ?? 0), 0)
+  return (
+    all.length === members &&
+    primaries === SLOTS &&
+    all.every(({ alive, incomplete }) => alive === members && incomplete === 0)
+  )
 }
 
 async function until(kube: Kube, withinMs: number, holds: (all: readonly PodState[]) => boolean): Promise<number> {

@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runWords } from '../command.ts'
-import { converged } from '../convergence.ts'
+import { balanced, converged } from '../convergence.ts'
 import { fill, fullness, requireFull } from '../full-pods.ts'
 import { withRelease } from '../helm.ts'
 import type { Kube } from '../kube.ts'
@@ -41,7 +41,7 @@ export const autoscaled: Scenario = {
     await withRelease(context, NAMESPACE, { values: VALUES }, async (release) => {
       const { kube, client, host } = release
       // The StatefulSet starts with one pod. The autoscaler raises that at its first decision.
-      await converged(kube, 3, 120_000)
+      await balanced(kube, 3, 120_000)
       await fill(context, client, await fullness(kube), OVERFILL)
       await requireFull(context, kube, 'before the autoscaling')
       await client.set(HOT_PAIRS)

@@ -4,7 +4,7 @@
  * although it evicts while it copies data.
  */
 import { whileChecking } from '../checking-client.ts'
-import { converged } from '../convergence.ts'
+import { balanced, converged } from '../convergence.ts'
 import { fill, fullness, requireFull } from '../full-pods.ts'
 import { withRelease } from '../helm.ts'
 import type { Scenario } from '../scenario.ts'
@@ -26,7 +26,7 @@ export const memoryFilled: Scenario = {
   async run(context) {
     const { settings, note } = context
     await withRelease(context, NAMESPACE, { values: VALUES }, async ({ kube, client, host }) => {
-      await converged(kube, 3, 30_000)
+      await balanced(kube, 3, 30_000)
       const before = await fullness(kube)
       const uids = await kube.uids()
       const options = { maxKeys: CHECKED_KEYS, listed: null, host, mayMiss: true }

@@ -3,7 +3,7 @@
  * use more than the lower limit, so the kubelet applies it only after the stores have shrunk.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { converged } from '../convergence.ts'
+import { balanced, converged } from '../convergence.ts'
 import { type Fullness, fill, fullness, requireFull } from '../full-pods.ts'
 import { withRelease } from '../helm.ts'
 import type { Kube } from '../kube.ts'
@@ -32,7 +32,7 @@ export const resized: Scenario = {
     const { note } = context
     const values = [`resources.limits.memory=${SMALL_MIB}Mi`]
     await withRelease(context, NAMESPACE, { values }, async ({ kube, client, host }) => {
-      await converged(kube, PODS, 30_000)
+      await balanced(kube, PODS, 30_000)
       const uids = await kube.uids()
       await fill(context, client, await fullness(kube), OVERFILL)
       const small = await requireFull(context, kube, 'before the resize')
