@@ -18,6 +18,11 @@ import type { Context, Scenario } from '../scenario.ts'
 const PROGRAMS = { 'Node.js': UPSTASH_FOR_NODE, Python: UPSTASH_FOR_PYTHON }
 const COMMAND_TIMEOUT_MS = 120_000
 const ROLL_SECONDS = 300
+/**
+ * Keeps every response below 4 KiB. Traefik now and then truncates a larger response to a POST,
+ * whichever server sends it: https://github.com/traefik/traefik/issues/11767.
+ */
+const LONG_VALUE_LENGTH = '1000'
 
 export const rolledUnderUpstashClients: Scenario = {
   name: 'the clients of Upstash pass their tests through the ingress during a rolling update',
@@ -35,7 +40,7 @@ export const rolledUnderUpstashClients: Scenario = {
 }
 
 async function testDuringRoll({ kube, settings, signal, note }: Context, cwd: string): Promise<void> {
-  const variables = upstashVariables(settings.ingressUrl)
+  const variables = { ...upstashVariables(settings.ingressUrl), LONG_VALUE_LENGTH }
   const execute = ([program, ...args]: Command): Promise<string> =>
     run(program, args, { cwd, variables, signal, timeoutMs: COMMAND_TIMEOUT_MS })
   for (const { install, tests } of Object.values(PROGRAMS)) {

@@ -12,6 +12,7 @@ import { createClient } from '@vercel/kv'
 const OPTIONS = { url: process.env.UPSTASH_REDIS_REST_URL, token: process.env.UPSTASH_REDIS_REST_TOKEN, retry: false }
 const RUN = randomUUID()
 const USER = { name: 'Ada "€😀"\n', tags: ['a', 1] }
+const LONG = 'é'.repeat(Number(process.env.LONG_VALUE_LENGTH ?? 100_000))
 const NUMBERS = Array.from({ length: 50 }, (_, i) => i)
 
 const redis = new Redis(OPTIONS)
@@ -31,8 +32,8 @@ for (const [mode, options] of Object.entries(MODES)) {
   test(`@upstash/redis, ${mode}: values of all types`, async () => {
     equal(await client.set(key('user'), USER, { ex: 600 }), 'OK')
     equal(await client.set(key('user'), 1, { nx: true }), null)
-    await client.mset({ [key('ok')]: 'OK', [key('long')]: 'é'.repeat(100_000) })
-    deepEqual(await client.mget(...['user', 'none', 'long', 'ok'].map(key)), [USER, null, 'é'.repeat(100_000), 'OK'])
+    await client.mset({ [key('ok')]: 'OK', [key('long')]: LONG })
+    deepEqual(await client.mget(...['user', 'none', 'long', 'ok'].map(key)), [USER, null, LONG, 'OK'])
     equal(await client.hset(key('hash'), { user: USER, visits: 1, admin: true }), 3)
     deepEqual(await client.hgetall(key('hash')), { user: USER, visits: 1, admin: true })
     await client.rpush(key('list'), 'a', 2)
