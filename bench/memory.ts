@@ -66,7 +66,7 @@ export async function measureMemory(
     title: 'One member: bytes per entry',
     text:
       `${entries.toLocaleString('en')} entries, keys of ${mixedKey(0).length} B, values of ${VALUE_BYTES} B: ` +
-      '(resident memory when full - when empty after a warm-up) / entries. Jackdaw has no search index yet.',
+      '(resident memory when full - when empty after a warm-up) / entries. No search has built an index.',
     head: ['', 'bytes per entry', 'x the better of the others', 'empty, MiB', 'full, MiB'],
     rows: [...rivals, jackdaw].map(row),
     notes,

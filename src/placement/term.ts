@@ -45,7 +45,8 @@ export interface History extends Stamp {
   /**
    * The rank that this history inherits from the copy that it began with, as computed by
    * `quorumStampMsOf` for that copy's term. Terms taken without a quorum are ranked by this value.
-   * 0 if the slot started empty.
+   * 0 if the slot started empty. If a deposed primary takes a slot back, both inherited values come
+   * from the term that deposed it.
    */
   readonly inheritedStampMs: number
   /**

@@ -19,8 +19,8 @@ const PROGRAMS = { 'Node.js': UPSTASH_FOR_NODE, Python: UPSTASH_FOR_PYTHON }
 const COMMAND_TIMEOUT_MS = 120_000
 const ROLL_SECONDS = 300
 /**
- * Keeps every response below 4 KiB. Traefik now and then truncates a larger response to a POST,
- * whichever server sends it: https://github.com/traefik/traefik/issues/11767.
+ * Shortens the clients' long value to 2 KB. Traefik occasionally truncates a large response to a
+ * POST, whichever server sends it: https://github.com/traefik/traefik/issues/11767.
  */
 const LONG_VALUE_LENGTH = '1000'
 
