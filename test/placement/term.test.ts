@@ -4,7 +4,15 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../src/lib/bytes.ts'
-import { compareTerms, decodeTerm, encodeTerm, sameHistory, sameTerm, type Term } from '../../src/placement/term.ts'
+import {
+  compareTerms,
+  decodeTerm,
+  encodeTerm,
+  inheritRank,
+  sameHistory,
+  sameTerm,
+  type Term,
+} from '../../src/placement/term.ts'
 import { forked, term, transferred } from '../support/terms.ts'
 
 const test = suite('term')
@@ -64,13 +72,37 @@ test('a minority term wins over the terms that were transferred before its own s
   assert.equal(ascending.toReversed().sort(compareTerms), ascending)
 })
 
-test('the order of terms is total', () => {
+test('a minority term that continues a newer history wins over a later transfer in an older one', () => {
+  const lateTransfer = transferred(term('a', 5), 'b', 20)
+  const source = term('c', 9)
+  const own = term('d', 12, false)
+  const heir = { ...own, history: { ...own.history, ...inheritRank(source) } }
+  const ascending = [lateTransfer, heir, source]
+  assert.equal(ascending.toReversed().sort(compareTerms), ascending)
+})
+
+test('the order of terms is total, whatever their histories', () => {
+  const time = fc.integer({ min: 0, max: 2 })
+  const times = fc.record({ ms: time, inheritedStampMs: time, inheritedTermMs: time })
+  const varied = fc.tuple(terms, times).map(([own, times]) => ({ ...own, history: { ...own.history, ...times } }))
   fc.assert(
-    fc.property(terms, terms, terms, (a, b, c) => {
-      assert.is(Math.sign(compareTerms(a, b)), 0 - Math.sign(compareTerms(b, a)))
+    fc.property(fc.array(varied, { minLength: 20 }), (unsorted) => {
+      const sorted = unsorted.toSorted(compareTerms)
+      for (const [i, a] of sorted.entries()) {
+        for (const b of sorted.slice(i)) {
+          assert.ok(compareTerms(a, b) <= 0)
+          assert.is(Math.sign(compareTerms(a, b)), 0 - Math.sign(compareTerms(b, a)))
+        }
+      }
+    }),
+  )
+})
+
+test('two terms of one history are the same only if their timestamps, processes and flags are', () => {
+  fc.assert(
+    fc.property(terms, terms, (a, b) => {
       assert.is(sameTerm(a, b), JSON.stringify(a) === JSON.stringify(b))
       assert.ok(sameTerm(a, { ...a }))
-      if (compareTerms(a, b) <= 0 && compareTerms(b, c) <= 0) assert.ok(compareTerms(a, c) <= 0)
     }),
   )
 })
